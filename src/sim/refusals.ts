@@ -7,6 +7,7 @@ import { hasBackup, restoreBackup } from "./faults/operator-backup.ts";
 import type { Refusal } from "./observations/history.ts";
 import type { SimHost } from "./cluster/host.ts";
 import { payloadOf } from "./matrix/cluster-image.ts";
+import type { LostHardStates } from "./observations/lost-hard-states.ts";
 import { readLog } from "./observations/read-log.ts";
 import { scrubAll } from "./recovery.ts";
 import type { SimLog } from "./cluster/sim-log.ts";
@@ -130,17 +131,32 @@ export function rejoinStranded(nemesis: Nemesis): boolean {
 }
 
 /**
- * Returns true if so many voters have halted, or were given older disks, that no leader can be
- * elected.
+ * Returns true if so many voters have halted, were given older disks, or have lost their hard
+ * state, that no leader can be elected.
  */
-export function lacksMajority({ simulation, faults }: Nemesis): boolean {
+export function lacksMajority({ simulation, faults }: Nemesis, lost: LostHardStates): boolean {
   if (!simulation.hasMajority) return true;
-  const { voters } = simulation.membership;
-  const wentBack = new Set(faults.flatMap(({ wentBack: nodeIds = [] }) => nodeIds));
+
+  const { defaultLog } = simulation;
+  const wentBack = faults.flatMap(({ wentBack: nodeIds = [] }) => nodeIds);
+  return hasTooFewVotes(simulation, defaultLog, [...wentBack, ...lost.nodesOf(defaultLog)]);
+}
+
+/** Returns true if a named log can elect no leader, because voters have lost its hard state. */
+export function lacksMajorityInNamedLog(simulation: Simulation, lost: LostHardStates): boolean {
+  return simulation.liveLogs.some((log) => {
+    const excused = lost.nodesOf(log);
+    return excused.length > 0 && hasTooFewVotes(simulation, log, excused);
+  });
+}
+
+/** A node's word that it does not vote counts only if a fault has `excused` that node. */
+function hasTooFewVotes(simulation: Simulation, log: SimLog, excused: readonly NodeId[]): boolean {
+  const { voters } = log.configuration.membership;
   const voting = simulation.running.filter(
-    ({ node, nodeId }) =>
-      voters.includes(nodeId) &&
-      (!wentBack.has(nodeId) || node?.defaultLog.status().voter !== false),
+    (host) =>
+      voters.includes(host.nodeId) &&
+      (!excused.includes(host.nodeId) || log.on(host)?.status().voter !== false),
   );
   return 2 * voting.length <= voters.length;
 }

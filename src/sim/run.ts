@@ -38,12 +38,14 @@ import {
 import {
   isStoppedPair,
   lacksMajority,
+  lacksMajorityInNamedLog,
   mayHaveOnlyCopy,
   refusalsWithoutMajority,
   rejoinStranded,
   surviveLosses,
 } from "./refusals.ts";
 import { runRounds } from "./rounds.ts";
+import { LostHardStates } from "./observations/lost-hard-states.ts";
 import { searchAfterLag } from "./observations/purge-search.ts";
 import { RetentionObserver } from "./observations/retention-observer.ts";
 import {
@@ -121,6 +123,7 @@ export async function runSimulation(
   const maintenance = simulation.options.maintenance === true;
   const rareStates = new RareStates(simulation);
   const cutWatch = new TruncationObserver(simulation);
+  const lost = new LostHardStates(simulation);
   copyDisksOfPast(simulation);
   watch(simulation);
 
@@ -141,7 +144,7 @@ export async function runSimulation(
     return resultOf(options, await recordFork(nemesis, workload, cutWatch), nemesis, rareStates);
   }
 
-  const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload);
+  const { recovered, refusals, mustRecover } = await recoverOrRefuse(nemesis, workload, lost);
   const isEqual = recovered.equalMs !== undefined;
   const namedLogs =
     simulation.options.logs === true ? new NamedLogs(workload, nemesis.faults) : undefined;
@@ -270,6 +273,7 @@ function resultOf(
 async function recoverOrRefuse(
   nemesis: Nemesis,
   workload: Workload,
+  lost: LostHardStates,
 ): Promise<{ recovered: Recovery; refusals: readonly Refusal[]; mustRecover: boolean }> {
   const { simulation } = nemesis;
   const appended = async () => (await appendUntilAcknowledged(simulation, workload)) !== undefined;
@@ -284,8 +288,9 @@ async function recoverOrRefuse(
     recovered = await recover(simulation, workload);
   }
 
-  const mustRefuse = lacksMajority(nemesis) && !simulation.flooded;
-  const mustRecover = !mustRefuse && !simulation.flooded;
+  const mustRefuse = lacksMajority(nemesis, lost) && !simulation.flooded;
+  const mustRecover =
+    !mustRefuse && !simulation.flooded && !lacksMajorityInNamedLog(simulation, lost);
   if (mustRefuse) refusals.push(...(await refusalsWithoutMajority(simulation)));
   return { recovered, refusals, mustRecover };
 }

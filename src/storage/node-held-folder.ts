@@ -1,4 +1,4 @@
-import callbacks from "node:fs";
+import callbacks, { type BigIntStats } from "node:fs";
 import fs from "node:fs/promises";
 import { promisify } from "node:util";
 import { LogError } from "../common/errors.ts";
@@ -13,7 +13,10 @@ const close = promisify(callbacks.close);
 export interface FolderHandle {
   /** The path at which the folder was opened. Messages name it. */
   readonly path: string;
+  /** Only the thread that has opened the folder may use it, because Deno hides it from others. */
   readonly descriptor: number;
+  /** See {@link inodeIn}. No other folder can get it while this one is open. */
+  readonly inode: string;
   /** A path that leads through the descriptor. Only Linux has one. */
   readonly link: string | undefined;
 }
@@ -39,7 +42,13 @@ export class HeldFolder {
 
   static async open(path: string): Promise<HeldFolder> {
     const descriptor = await failing("open", path, open(path, "r"));
-    return new HeldFolder({ path, descriptor, link: await linkTo(descriptor) });
+    try {
+      const inode = inodeIn(await failing("look at", path, fstat(descriptor, { bigint: true })));
+      return new HeldFolder({ path, descriptor, inode, link: await linkTo(descriptor, inode) });
+    } catch (error) {
+      await close(descriptor);
+      throw error;
+    }
   }
 
   /** Whether `path` names this folder or something in it. */
@@ -74,9 +83,9 @@ export class HeldFolder {
 
   /** Whether the folder's path now leads to another folder, or to nothing. */
   async isMoved(): Promise<boolean> {
-    const { descriptor, path } = this.handle;
+    const { inode, path } = this.handle;
     try {
-      return !(await leadsTo(path, descriptor));
+      return !(await leadsTo(path, inode));
     } catch (error) {
       return codeOf(error) === "ENOENT" || failing("look at", path, Promise.reject(error));
     }
@@ -94,19 +103,18 @@ export class HeldFolder {
   }
 }
 
-async function linkTo(descriptor: number): Promise<string | undefined> {
-  const link = `/proc/self/fd/${descriptor}`;
-  // Node's permission model judges a call by its path, and may allow only the folder's own path.
-  const { permission } = process as Partial<NodeJS.Process>;
-  if (permission?.has("fs.write", `${link}/`) === false) return undefined;
-
-  return (await leadsTo(`${link}/`, descriptor).catch(() => false)) ? link : undefined;
+/** Returns the device and inode, which are the same under every name of a file. */
+export function inodeIn({ dev, ino }: BigIntStats): string {
+  return `${dev}:${ino}`;
 }
 
-async function leadsTo(path: string, descriptor: number): Promise<boolean> {
-  const own = await fstat(descriptor, { bigint: true });
-  const named = await fs.stat(path, { bigint: true });
-  return own.ino === named.ino && own.dev === named.dev;
+async function linkTo(descriptor: number, inode: string): Promise<string | undefined> {
+  const link = `/proc/self/fd/${descriptor}`;
+  return (await leadsTo(`${link}/`, inode).catch(() => false)) ? link : undefined;
+}
+
+async function leadsTo(path: string, inode: string): Promise<boolean> {
+  return inodeIn(await fs.stat(path, { bigint: true })) === inode;
 }
 
 function movedError(folder: string): IoError {

@@ -5,6 +5,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -183,6 +184,19 @@ describe("a first start", () => {
 
     expect(changedOf(planted)).toEqual([]);
   });
+
+  it.each(["log", "logs", "snapshots"])(
+    "gives no identity to a folder whose %s is a link to an unmounted disk",
+    async (name) => {
+      mkdirSync(data);
+      symlinkSync(join(root, "unmounted"), join(data, name));
+
+      const refusal = await open(data).then((log) => log.close(), String);
+
+      expect(readdirSync(data)).toEqual([name]);
+      expect(refusal).toContain(data);
+    },
+  );
 
   it.each(["log", "log/lost+found", "logs", "snapshots"])(
     "accepts the mount point %s",

@@ -272,4 +272,33 @@ export const STORAGE_BUGS: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: "folder-closed-under-call",
+    title: "the descriptor of a held folder is closed while a call still uses it",
+    source: "descriptors that are closed too early, in general",
+    breaks: "The call writes or deletes in the next folder that gets the same number.",
+    edits: [
+      {
+        file: "storage/node-held-folder.ts",
+        find: "    this.#closed = true;\n    await this.#closeIfUnused();\n",
+        replace:
+          "    this.#closed = true;\n    this.#calls = 0;\n    await this.#closeIfUnused();\n",
+      },
+    ],
+    test: "test/storage/node-held-folder.test.ts",
+  },
+  {
+    name: "unmounted-is-empty",
+    title: "a link to a disk that is not mounted counts as an empty folder",
+    source: "docs/internals/deleting.md",
+    breaks: "A directory whose records are out of reach gets the identity of a new disk.",
+    edits: [
+      {
+        file: "storage/own-files.ts",
+        find: "else if (inside === undefined) sorted.own.push(path);",
+        replace: "else if (inside === undefined) continue;",
+      },
+    ],
+    test: "test/storage/foreign-files.test.ts",
+  },
 ];

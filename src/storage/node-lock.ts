@@ -7,10 +7,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { InUseError } from "../common/errors.ts";
 import { codeOf, type DirectoryLock, ioError } from "./disk/file-system.ts";
 import { CLAIM_PREFIX, isClaim, join, LOCK_FILE } from "./disk/layout.ts";
-import { HeldFolder } from "./node-held-folder.ts";
+import { HeldFolder, inodeIn } from "./node-held-folder.ts";
 import { explainedError, failing } from "./node-io-error.ts";
 import { isOwnClaim, ownClaim } from "./node-own-claims.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
+import { findShared } from "./node-shared-files.ts";
 
 /*
  * Node.js has no file locks, so the lock is a socket in the directory. Only users who may write
@@ -62,7 +63,7 @@ interface FolderLock {
 export interface LockOptions {
   /** How long to wait while the directory is in use. Default: 0. */
   readonly timeoutMs?: number | undefined;
-  /** Whether the caller uses only the directory, so that a copy cannot harm its original. */
+  /** Whether the caller uses only the directory, so that a copy with its own files is harmless. */
   readonly isAlone?: boolean;
 }
 
@@ -119,7 +120,7 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
     oldName = await takeOldName(place, claimed);
 
     const holder = await readHolder(place);
-    if (holder !== undefined && !(isAlone && claimed && (await isCopied(holder, place)))) {
+    if (holder !== undefined) {
       const file = path.join(directory, LOCK_FILE);
       // If an invisible process holds the old name, it is either an unrelated process, or the first
       // version of Balsa in another container, which has written `LOCK`.
@@ -129,10 +130,8 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
       // A thread of this process has ended without a release, and its claim has gone with it.
       const isOfEndedThread = claimed && holder.pid === process.pid && isOfHere;
       if (elsewhere || (verdict === "running" && !isOfEndedThread)) {
-        // A copy on another device looks like another mount of the same files.
-        const mayBeCopy = isAlone && holder.claimed && !isOfHere;
-        const otherwise = mayBeCopy ? `remove ${file} if this directory is a copy` : undefined;
-        throw inUse(directory, holder.pid, otherwise);
+        if (!isAlone || !holder.claimed || isOfHere) throw inUse(directory, holder.pid);
+        await refuseUnlessSeparate(place, holder, claimed);
       }
       // A holder that had a claim is dead if nothing listens on it, even if its pid has been
       // reused.
@@ -156,6 +155,24 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
       await releaseAll();
     },
   };
+}
+
+/** Throws unless the directory is a copy that shares no file with the one that `holder` uses. */
+async function refuseUnlessSeparate(place: Place, holder: Holder, claimed: boolean): Promise<void> {
+  await refuseShared(place, holder);
+
+  // A copy on another device looks like another mount of the same files.
+  if (claimed && (await isCopied(holder, place))) return;
+  const file = path.join(place.directory, LOCK_FILE);
+  throw inUse(place.directory, holder.pid, `remove ${file} if this directory is a copy`);
+}
+
+async function refuseShared({ at, directory }: Place, { pid, inode }: Holder): Promise<void> {
+  const shared = inode === undefined ? undefined : await findShared(at, pid, inode);
+  if (shared === undefined) return;
+
+  const cause = `${path.join(directory, shared)} may be shared with the original`;
+  throw inUse(directory, pid, `make a full copy with cp -RL, because ${cause}`);
 }
 
 /** Deletes a file of the lock. A file that stays is harmless, as it is after a crash. */
@@ -413,8 +430,7 @@ interface Holder extends ProcessIdentity {
 }
 
 async function inodeOf({ at, directory }: Place): Promise<string> {
-  const { dev, ino } = await failing("look at", directory, fs.stat(at, { bigint: true }));
-  return `${dev}:${ino}`;
+  return inodeIn(await failing("look at", directory, fs.stat(at, { bigint: true })));
 }
 
 /**
@@ -487,4 +503,11 @@ export async function hasCopiedLock(directory: string): Promise<boolean> {
   const holder = await readHolder(place).catch(() => undefined);
   if (holder === undefined || !(await isCopied(holder, place))) return false;
   return (await verdictOn(holder)) === "running";
+}
+
+/** @throws InUseError if a directory with a copied `LOCK` may share a file with its original. */
+export async function refuseSharedCopy(directory: string): Promise<void> {
+  const place = { directory, at: directory };
+  const holder = await readHolder(place);
+  if (holder !== undefined) await refuseShared(place, holder);
 }

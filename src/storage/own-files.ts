@@ -23,10 +23,12 @@ import { isBlockName } from "./remote/block-cache.ts";
 import { isUnfinishedCheckpoint, parseCheckpointName } from "./snapshots/checkpoint-file.ts";
 import { isOfIncoming } from "./snapshots/incoming-snapshot.ts";
 
-/** The paths in a directory, at every depth. The folders of Balsa are in neither list. */
+/** The paths in a directory, at every depth. */
 export interface SortedFiles {
   readonly own: string[];
   readonly foreign: string[];
+  /** The folders of Balsa, which are in neither of the other lists. */
+  readonly folders: string[];
 }
 
 /** Says whether a name is that of one of Balsa's files, or returns the rule for its folder. */
@@ -49,8 +51,11 @@ const OTHER_FILES: readonly string[] = [
 ];
 
 /** Sorts the files of a data directory, or of the directory of a named log, by their names. */
-export async function sortFiles(fileSystem: FileSystem, directory: string): Promise<SortedFiles> {
-  const sorted: SortedFiles = { own: [], foreign: [] };
+export async function sortFiles(
+  fileSystem: Pick<FileSystem, "list">,
+  directory: string,
+): Promise<SortedFiles> {
+  const sorted: SortedFiles = { own: [], foreign: [], folders: [] };
 
   async function visit(folder: string, names: readonly string[], rule: Rule): Promise<void> {
     for (const name of names) {
@@ -65,7 +70,10 @@ export async function sortFiles(fileSystem: FileSystem, directory: string): Prom
       if (inside === false) sorted.foreign.push(path);
       // This is a link to a disk that is not mounted, so it may hide records.
       else if (inside === undefined) sorted.own.push(path);
-      else await visit(path, inside, verdict);
+      else {
+        sorted.folders.push(path);
+        await visit(path, inside, verdict);
+      }
     }
   }
 

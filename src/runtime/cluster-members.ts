@@ -34,8 +34,8 @@ export class ClusterMembers {
   readonly #introduced = new Map<NodeId, readonly MemberAddress[]>();
   /** Alternative addresses of members. Each is used only while the log has the address `logged`. */
   readonly #alternatives = new Map<NodeId, { readonly logged: string; readonly address: string }>();
-  /** The addresses in the log that may belong to another cluster, of which this node is a copy. */
-  #avoided: readonly string[] = [];
+  /** The members whose addresses may lead to another cluster, of which this node is a copy. */
+  #avoided: readonly Member[] = [];
 
   /** @param cluster the members of the default log; given only for a named log */
   constructor(options: MemberOptions, cluster?: ClusterMembers) {
@@ -94,7 +94,7 @@ export class ClusterMembers {
   peerAddress(nodeId: NodeId): string | undefined {
     const { nodeId: self, peerAddress, voterAddresses } = this.#options;
     const known = this.#cluster?.peerAddress(nodeId) ?? this.#nodes.get(nodeId)?.peerAddress;
-    if (known !== undefined && !this.#avoided.includes(known)) return known;
+    if (known !== undefined && !this.avoids(nodeId, known)) return known;
     if (nodeId === self) return peerAddress;
     const configured = this.#peers.includes(nodeId) ? voterAddresses?.get(nodeId) : undefined;
     return configured ?? this.#introducedAt(nodeId)[0];
@@ -115,16 +115,21 @@ export class ClusterMembers {
    */
   missed(nodeId: NodeId): void {
     const logged = this.#nodes.get(nodeId)?.peerAddress;
-    if (logged === undefined || this.#avoided.includes(logged)) return;
+    if (logged === undefined || this.avoids(nodeId, logged)) return;
     const configured = this.#options.voterAddresses?.get(nodeId) ?? logged;
     const all = [...new Set([logged, ...this.#introducedAt(nodeId), configured])];
     const address = all[all.indexOf(this.likelyAddress(nodeId) ?? logged) + 1] ?? logged;
     this.#alternatives.set(nodeId, { logged, address });
   }
 
-  /** Ignores these addresses of the log until the next call. */
-  avoid(addresses: readonly string[]): void {
-    this.#avoided = addresses;
+  /** Ignores the addresses that the log has for these members, until the next call. */
+  avoid(nodes: readonly Member[]): void {
+    this.#avoided = nodes;
+  }
+
+  /** An address is avoided for one member only, because a later member may be its new owner. */
+  avoids(nodeId: NodeId, address: string): boolean {
+    return this.#avoided.some((one) => one.nodeId === nodeId && one.peerAddress === address);
   }
 
   /**

@@ -370,6 +370,7 @@ export class LogNode implements NodeApi {
     const slow = "its link was much slower than those between the other nodes when it last led";
     const { isShort, lostShare } = this.#context.budgets.processor;
     const own = problemsOf({
+      addressOutdated: this.#copy.problem,
       conflict: this.#named.conflict,
       processorShort: isShort ? lateText(lostShare) : undefined,
       syncsSlow: this.#context.budgets.syncs.problem,

@@ -9,6 +9,12 @@ export const PROBLEM_KINDS = {
     severity: "critical",
     fix: "correct the file: the node reads it again by itself, and cannot start with it as it is",
   },
+  addressOutdated: {
+    severity: "warning",
+    fix:
+      "if the cluster has moved, keep the old machines off, and run that command for every node " +
+      "before you restart any; if it is a copy, stop it, and restore a backup instead",
+  },
   certificateFiles: {
     severity: "critical",
     fix: "correct the files: the node tries them again by itself; do not restart it before then",

@@ -30,6 +30,8 @@ export class CopyDetector {
   /** The newest configuration that the log had at the start. */
   #recovered: Configuration | undefined;
   #hasStarted = false;
+  /** Whether another process with this disk id gave the last answer at the address in the log. */
+  #originalRuns = false;
   #cancel: () => void = () => undefined;
 
   constructor(context: DetectorContext, validation: PeerValidation) {
@@ -39,6 +41,17 @@ export class CopyDetector {
       this.#cancel();
       this.#mayStart.resolve();
     });
+  }
+
+  /** The cause of the problem `addressOutdated`, which lasts until the log has the new address. */
+  get problem(): string | undefined {
+    const { members, nodeId, options } = this.#context;
+    const logged = members.node(nodeId)?.peerAddress;
+    if (logged === undefined || !members.avoids(nodeId, logged)) return undefined;
+
+    const original = this.#originalRuns ? ", where the original of its directory runs" : "";
+    const update = `balsa members update ${nodeId} ${options.peerAddress}`;
+    return `its log still has the address ${logged}${original}; \`${update}\` corrects that`;
   }
 
   /**
@@ -54,7 +67,7 @@ export class CopyDetector {
     if (logged === undefined || logged === peerAddress || others.length === 0) return;
 
     if (namesOnlyOtherAddresses(options, others)) {
-      members.avoid(nodes.map((one) => one.peerAddress));
+      members.avoid(nodes);
       const known = nodes.map((one) => `${one.nodeId}=${one.peerAddress}`).join(",");
       say(
         `this node may be a copy: its log has ${known}, and its configuration has none of these ` +
@@ -68,14 +81,14 @@ export class CopyDetector {
     for (const theirs of this.#earlyCalls.splice(0)) this.called(theirs);
 
     const cancel = scheduler.after(FIRST_ANSWER_MS, () => this.#mayStart.resolve());
-    this.#watch(logged).catch(this.#context.fail);
+    this.#watch(logged, true).catch(this.#context.fail);
 
     await this.#mayStart.promise;
     cancel();
     this.#hasStarted = true;
   }
 
-  /** Trusts the log again if a member calls from its address there. An original calls no copy. */
+  /** Trusts the log again if a member calls by its addresses, which never lead to a copy. */
   called(theirs: Handshake): void {
     const { identity, members = [] } = theirs;
     if (identity.clusterId !== this.#validation.ours().clusterId) return;
@@ -90,7 +103,27 @@ export class CopyDetector {
       nodes.find(({ nodeId }) => nodeId === identity.nodeId)?.peerAddress;
     const logged = addressIn(membership.nodes);
     const isInPlace = logged !== undefined && logged === addressIn(members);
-    if (isInPlace && identity.nodeId !== this.#context.nodeId) this.#trustLog();
+
+    const { nodeId: self } = this.#context;
+    const isMeant = identity.nodeId !== self && members.some(({ nodeId }) => nodeId === self);
+    if (isInPlace && isMeant) this.#trustLog();
+  }
+
+  /**
+   * Shows each other member that its address in the log leads to it, which it may be unable to see:
+   * Debian resolves a machine's own name to 127.0.1.1. The greeting has no term, disk mark or
+   * configuration, so an original learns nothing from it.
+   */
+  #greetOthers(logged: string): void {
+    const { nodeId, transport } = this.#context;
+    const nodes = this.#recovered?.membership.nodes ?? [];
+    const identity = this.#validation.ours();
+
+    for (const other of nodes.filter((one) => one.nodeId !== nodeId)) {
+      const members = [{ nodeId, peerAddress: logged }, other];
+      const greeting = { identity, voters: [], formed: true, members };
+      transport.contact(other.peerAddress, greeting, ASK_EVERY_MS).catch(() => undefined);
+    }
   }
 
   #trustLog(): void {
@@ -99,24 +132,30 @@ export class CopyDetector {
   }
 
   /** Asks at this node's address in the log, until the log has another or this disk answers. */
-  async #watch(logged: string): Promise<void> {
+  async #watch(logged: string, isFirst = false): Promise<void> {
     const { fail, members, nodeId, scheduler, stopped, transport } = this.#context;
     const isUpdated = this.#hasStarted && members.node(nodeId)?.peerAddress !== logged;
     if (stopped.aborted || isUpdated) return;
 
+    if (members.avoids(nodeId, logged)) this.#greetOthers(logged);
     const ours = this.#validation.handshake(nodeId);
     const answer = await transport.contact(logged, ours, ASK_EVERY_MS).catch(() => undefined);
     if (stopped.aborted) return;
 
-    if (answer?.identity.diskId !== ours.identity.diskId) {
-      this.#cancel = scheduler.after(ASK_EVERY_MS, () => void this.#watch(logged).catch(fail));
-    } else if (answer.identity.bootId === ours.identity.bootId) this.#trustLog();
-    else {
+    const isThisDisk = answer?.identity.diskId === ours.identity.diskId;
+    if (isThisDisk && answer.identity.bootId === ours.identity.bootId) return this.#trustLog();
+    this.#originalRuns = isThisDisk;
+
+    // A node that already runs apart from the original goes on, as it may have the newer records.
+    if (isThisDisk && (isFirst || !members.avoids(nodeId, logged))) {
       const message =
         `the data directory of ${nodeId} is a copy: the original runs at ${logged}; ` +
-        `${HOW_TO_COPY}; to move the node, stop the original first, and copy its directory then`;
-      fail(new FatalError("config", message));
+        `${HOW_TO_COPY}; if the node has already run here, it may have the newer records: stop ` +
+        "the original, and start this node again; if not, stop the original, and copy it again";
+      return fail(new FatalError("config", message));
     }
+
+    this.#cancel = scheduler.after(ASK_EVERY_MS, () => void this.#watch(logged).catch(fail));
   }
 }
 

@@ -85,6 +85,8 @@ export const MAX_SNAPSHOT_BYTES = 2 ** 42;
  * other nodes take a few each.
  */
 export const RESERVED_FILES = 128;
+/** The part of the reserved descriptors that the default log's segments may keep for writing. */
+export const DEFAULT_LOG_FILES = 8;
 /** The part of the reserved descriptors that the named logs together may keep open for writing. */
 export const MIN_NAMED_LOG_FILES = 16;
 /**

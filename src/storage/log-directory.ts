@@ -1,6 +1,7 @@
 import { assert } from "../common/assert.ts";
 import { Term } from "../common/brand.ts";
 import type { DiskProgress } from "../common/disk-mark.ts";
+import { DEFAULT_LOG_FILES } from "../common/limits.ts";
 import { DEFAULT_LOG } from "../common/log-id.ts";
 import type { StorageBudgets } from "./budgets.ts";
 import type { FileSystem } from "./disk/file-system.ts";
@@ -24,6 +25,7 @@ import {
   winnerOf,
 } from "./disk/paired-record.ts";
 import type { DirectorySpace } from "./disk/reserve.ts";
+import { closingIdleFiles } from "./disk/shared-disk.ts";
 import { emptyBlockCache } from "./remote/block-cache.ts";
 import { LogJournal } from "./journal/log-journal.ts";
 import { NodeJournal } from "./journal/node-journal.ts";
@@ -174,7 +176,9 @@ async function openLog(
   if (left !== undefined && left.groups.length > 0) await space.releaseIfLow();
 
   const log = await openSegmentedLog({
-    fileSystem,
+    // The named logs have one limit together, in the disk that they share.
+    fileSystem:
+      place.logId === DEFAULT_LOG.id ? closingIdleFiles(fileSystem, DEFAULT_LOG_FILES) : fileSystem,
     directory: logDirectory,
     hardState,
     chainSeed: initialChain(cluster),

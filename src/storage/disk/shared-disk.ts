@@ -48,6 +48,20 @@ export function sharedDisk(
   return { ...fileSystem, syncs: { areWaiting: () => permits.isAwaited, done: () => done } };
 }
 
+/**
+ * Wraps a file system like {@link sharedDisk}, but its syncs never wait. A log keeps the files of a
+ * segment until it is sealed, and any number of segments may be waiting for their commit.
+ */
+export function closingIdleFiles(beneath: FileSystem, maxOpenFiles: number): FileSystem {
+  const disk: Disk = { beneath, maxOpenFiles, inTurn: (sync) => sync(), open: new Set() };
+  return withOverrides(beneath, {
+    async open(path, mode, writes) {
+      const file = await beneath.open(path, mode, writes);
+      return writes === "synced" ? new SharedFile(disk, file, true) : file;
+    },
+  });
+}
+
 interface Disk {
   readonly beneath: FileSystem;
   readonly maxOpenFiles: number;
@@ -66,7 +80,7 @@ class SharedFile implements File {
    */
   readonly #isKept: boolean;
   /** The underlying file. Undefined while the descriptor is closed. */
-  #file: Promise<File> | undefined;
+  #file: File | Promise<File> | undefined;
   /**
    * Resolves when the previous descriptor is closed. If closing fails, the next call gets the
    * error.
@@ -85,7 +99,7 @@ class SharedFile implements File {
     this.#disk = disk;
     this.#priority = URGENT_NAMES.includes(nameOf(file.path)) ? "urgent" : undefined;
     this.#isKept = isKept;
-    this.#file = Promise.resolve(file);
+    this.#file = file;
     this.#used();
   }
 
@@ -137,7 +151,9 @@ class SharedFile implements File {
     this.#calls++;
     try {
       this.#file ??= this.#parked.then(() => this.#disk.beneath.open(this.path, "write", "synced"));
-      return await call(await this.#file);
+      if (this.#file instanceof Promise) this.#file = await this.#file;
+      // An open file is called at once, because the writer computes a digest during the write.
+      return await call(this.#file);
     } finally {
       this.#calls--;
       this.#used();

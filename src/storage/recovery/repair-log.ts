@@ -1,11 +1,13 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { FatalError } from "../../common/errors.ts";
+import { DEFAULT_LOG_FILES } from "../../common/limits.ts";
 import { isLogId } from "../../common/log-id.ts";
 import { corruptionIn } from "../disk/corruption.ts";
 import { CompressedFile, mayBeCompressed } from "../compression/compressed-file.ts";
 import { expandFile } from "../compression/inflating-file-system.ts";
 import { type File, withFile } from "../disk/file-system.ts";
 import { directoryOf, join, nameOf } from "../disk/layout.ts";
+import { closingIdleFiles } from "../disk/shared-disk.ts";
 import type { SegmentWalk } from "../log/frame-scan.ts";
 import { scanIndexEntries } from "../log/index-scan.ts";
 import { rebuildIndex } from "../log/rebuild.ts";
@@ -37,7 +39,7 @@ export async function repairLog(
   chainSeed: number,
   checkpoints: readonly LogStart[],
 ): Promise<void> {
-  const { fileSystem } = repair;
+  const fileSystem = closingIdleFiles(repair.fileSystem, DEFAULT_LOG_FILES);
   const names = (await fileSystem.list(directory)) ?? [];
 
   const opened: File[] = [];

@@ -15,7 +15,13 @@ import {
   type CompactedFrames,
   locationOf,
 } from "./compacted-reader.ts";
-import { compactedInput, type CompactionTask, type MergeInput } from "./inputs.ts";
+import {
+  compactedInput,
+  dirtyRatio,
+  hasOldKey,
+  type CompactionTask,
+  type MergeInput,
+} from "./inputs.ts";
 import {
   type CompactedFile,
   deletionsDroppedTo,
@@ -255,13 +261,12 @@ export class CompactedLog {
       // A repair may have copied a newer compacted log since the caller chose the segments.
       if (segments.some(({ lastIndex }) => lastIndex <= this.#manifest.index)) throw replaced();
 
+      const skipped = this.trySkip(order, segments);
+      if (skipped !== undefined) return skipped;
+
       await this.#removeLeftovers();
       const result = await workers.run({ ...this.#taskOf(order, segments), maxBytes }, either);
       if (result.kind === "noRoom") throw noRoomToCompact();
-      if (result.kind === "skipped") {
-        this.#counters = { ...this.#counters, skipped: this.#counters.skipped + 1 };
-        return result;
-      }
       if (result.kind === "corrupt") {
         throw this.#reportCorrupt(new FileCorruption(result.path, result.position, result.what));
       }
@@ -273,6 +278,23 @@ export class CompactedLog {
     });
 
     return outcome.finally(() => this.#runs.delete(run));
+  }
+
+  /** Skips a compaction that is not worthwhile, and returns that outcome. It reads no file. */
+  trySkip(
+    order: CompactionRequest,
+    segments: readonly SegmentStatus[],
+  ): CompactionOutcome | undefined {
+    const { inputs, cleanTo } = this.#taskOf(order, segments);
+    const ratio = dirtyRatio(inputs, cleanTo);
+    const isWorthIt =
+      order.isPurge === true ||
+      ratio >= order.rules.minCleanableDirtyRatio ||
+      inputs.some((input) => hasOldKey(input, order));
+    if (inputs.length === 0 || isWorthIt) return undefined;
+
+    this.#counters = { ...this.#counters, skipped: this.#counters.skipped + 1 };
+    return { kind: "skipped", dirtyRatio: ratio };
   }
 
   /** Deletes the files whose records all lie below `offset`. */

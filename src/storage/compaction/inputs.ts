@@ -73,6 +73,20 @@ export function hasOldKey(input: MergeInput, { keyId }: CompactionRequest): bool
   return input.kind === "compacted" && input.file.keyId !== keyId;
 }
 
+/**
+ * Returns the share of the bytes that have not yet been compared with all older records. A segment
+ * without records counts too, because only a compaction deletes it.
+ */
+export function dirtyRatio(inputs: readonly MergeInput[], cleanTo: Offset): number {
+  let all = 0;
+  let dirty = 0;
+  for (const { bytes, kind, nextOffset } of inputs) {
+    all += bytes;
+    if (kind === "sealed" || nextOffset > cleanTo) dirty += bytes;
+  }
+  return all === 0 ? 0 : dirty / all;
+}
+
 /** Opens the file of `input`, and calls `read` with the extent of its frames. */
 export function withFrames<T>(
   fileSystem: FileSystem,

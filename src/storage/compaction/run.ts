@@ -6,7 +6,13 @@ import { writtenMs } from "../../common/time-period.ts";
 import { isNoRoom } from "../disk/file-system.ts";
 import { RateLimiter } from "../disk/rate-limiter.ts";
 import { compressFile, type CompressionResult, type CompressionTask } from "./compress.ts";
-import { type CompactedInput, type CompactionTask, hasOldKey, type MergeInput } from "./inputs.ts";
+import {
+  type CompactedInput,
+  type CompactionTask,
+  dirtyRatio,
+  hasOldKey,
+  type MergeInput,
+} from "./inputs.ts";
 import {
   type CompactedFile,
   compactedName,
@@ -35,7 +41,6 @@ export type CompactionResult =
       readonly manifest: Manifest;
       readonly counters: Omit<CompactionCounters, "runs" | "skipped">;
     }
-  | { readonly kind: "skipped"; readonly dirtyRatio: number }
   | { readonly kind: "noRoom" }
   | {
       readonly kind: "corrupt";
@@ -60,14 +65,7 @@ export async function runCompaction(
   ports: RunPorts,
   signal?: AbortSignal,
 ): Promise<CompactionResult> {
-  const { directory, order, inputs, cleanTo, nextOffset, maxBytes } = task;
-  const ratio = dirtyRatio(inputs, cleanTo);
-  const isWorthIt =
-    order.isPurge === true ||
-    ratio >= order.rules.minCleanableDirtyRatio ||
-    inputs.some((input) => hasOldKey(input, order));
-  if (inputs.length > 0 && !isWorthIt) return { kind: "skipped", dirtyRatio: ratio };
-
+  const { directory, order, inputs, nextOffset, maxBytes } = task;
   const limiter = new RateLimiter(ports.pause, task.bytesPerSecond, signal);
   const encryption = ports.encryption && {
     ...ports.encryption,
@@ -224,20 +222,6 @@ function planCompaction(task: CompactionTask): readonly Step[] {
       ? mergeOf([step.input], 0, step.input.file.settled)
       : step,
   );
-}
-
-/**
- * Returns the share of the bytes that have not yet been compared with all older records. A segment
- * without records counts too, because only a compaction deletes it.
- */
-function dirtyRatio(inputs: readonly MergeInput[], cleanTo: Offset): number {
-  let all = 0;
-  let dirty = 0;
-  for (const { bytes, kind, nextOffset } of inputs) {
-    all += bytes;
-    if (kind === "sealed" || nextOffset > cleanTo) dirty += bytes;
-  }
-  return all === 0 ? 0 : dirty / all;
 }
 
 function everything(inputs: readonly MergeInput[], rules: CompactionRules): Step {

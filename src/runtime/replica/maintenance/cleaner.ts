@@ -31,7 +31,7 @@ const MORE_ROOM = 1.1;
 /** A compaction without a deadline lets others go first for this long, so it does not starve. */
 const DUE_AFTER_MS = 600_000;
 
-/** A compaction that may begin now. */
+/** A compaction that the newest snapshot orders. */
 interface DueCompaction {
   readonly order: CompactionRequest;
   readonly segments: readonly SegmentStatus[];
@@ -238,7 +238,7 @@ export class Cleaner {
     if (going.size > 0 || hasPassed) await store.prune((at) => !going.has(at), start);
   }
 
-  /** Decides whether to compact now, and which segments. It changes nothing. */
+  /** Decides whether a compaction is due, and of which segments. It changes nothing. */
   #dueCompaction(): DueCompaction | undefined {
     const { compacted, log, logRef, state } = this.#context;
     const { settings, snapshotMark } = state;
@@ -252,9 +252,6 @@ export class Cleaner {
     const segments = this.#segmentsToCompact();
     const last = segments.at(-1);
     if (last === undefined) return undefined;
-    // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
-    // caught up.
-    if (!this.#compactedKeys.covers(last.nextOffset)) return undefined;
 
     // The order is fixed now, because entries that are applied later may move the snapshot.
     const order = { ...orderOf(state, settings, compacted.upTo.index), logId: logRef.id };
@@ -301,6 +298,17 @@ export class Cleaner {
     if (due === undefined) return;
     const { order, segments, last } = due;
 
+    // This check comes first, because the steps below may read the whole log, after every start.
+    const skipped = compacted.trySkip(order, segments);
+    if (skipped !== undefined) {
+      tracer.trace("compaction.started", { upTo: order.index });
+      this.#noteOutcome(order, skipped);
+      return this.#traceFinished(order, skipped, compacted.counters);
+    }
+
+    // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
+    // caught up.
+    if (!this.#compactedKeys.covers(last.nextOffset)) return;
     await this.#saveCheckpoint(last);
     if (this.#stopped || this.#suspended || !this.#compacts) return;
 

@@ -1,11 +1,14 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { randomBytes } from "node:crypto";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { open, type OpenOptions } from "../../src/embedding/open.ts";
 import type { Client, Log } from "../../src/index.ts";
+import { CompactedKeys } from "../../src/runtime/replica/reads/compacted-keys.ts";
 import { Replica } from "../../src/runtime/replica/replica.ts";
+import { SystemCompactionWorkers } from "../../src/server/system-compaction-workers.ts";
 
 const DAY_MS = 86_400_000;
 const A_YEAR = 365;
@@ -118,6 +121,77 @@ describe("runs of open() that end at once", () => {
       expect(await runOn(3, options, valuesOf)).toEqual(["2", "3"]);
     },
   );
+});
+
+describe("a short run after others", () => {
+  const FILE_BYTES = 20_000;
+  const COMPACTED = { cleanupPolicy: "compact" } as const;
+  const SMALL = { segmentBytes: FILE_BYTES };
+  const DEFLATE = { "log.compression.type": "deflate" };
+
+  /** Writes three files, each with one record. */
+  const fill = (options: OpenOptions, valueOf: (bytes: number) => Uint8Array) =>
+    runOn(0, options, async (log) => {
+      for (const key of "abc") {
+        await log.producer().append({ key, value: valueOf(FILE_BYTES) });
+        if (options.settings?.cleanupPolicy === "compact") await log.admin.triggerSnapshot();
+      }
+    });
+
+  const zeros = (bytes: number) => new Uint8Array(bytes);
+  const plainSegments = () =>
+    readdirSync(join(folder, "log")).filter(
+      (name) => statSync(join(folder, "log", name)).size > FILE_BYTES,
+    ).length;
+
+  it("does not wait for the keys if a compaction is not worthwhile", async () => {
+    const options = { settings: { ...COMPACTED, minCleanableDirtyRatio: 0.9 } };
+    await fill(options, randomBytes);
+    for (const day of [0, 1, 2]) await appendOn(day, options);
+    const waitsForKeys = vi.spyOn(CompactedKeys.prototype, "covers");
+
+    const values = await appendOn(2, options);
+
+    expect(values.slice(-4)).toEqual(["0", "1", "2", "2"]);
+    expect(waitsForKeys).not.toHaveBeenCalled();
+  });
+
+  it.each([SMALL, COMPACTED])(
+    "stops trying to compress files that do not shrink: %j",
+    async (settings) => {
+      const options = { settings, config: DEFLATE };
+      const compress = vi.spyOn(SystemCompactionWorkers.prototype, "compress");
+      await fill(options, randomBytes);
+      for (let runs = 0; runs < 2; runs++) await appendOn(0, options);
+      expect(compress).toHaveBeenCalled();
+      compress.mockClear();
+
+      await appendOn(0, options);
+
+      expect(compress).not.toHaveBeenCalled();
+    },
+  );
+
+  it("still compresses the segments of the previous run", async () => {
+    await fill({ settings: SMALL }, zeros);
+
+    await appendOn(0, { config: DEFLATE });
+
+    expect(plainSegments()).toBe(1);
+  });
+
+  it("compresses older segments too, once it has lasted ten seconds", async () => {
+    const start = vi.spyOn(Replica.prototype, "start");
+    await fill({ settings: SMALL }, zeros);
+    for (let runs = 0; runs < 2; runs++) await appendOn(0, {});
+
+    await runOn(0, { config: DEFLATE }, async () => {
+      vi.spyOn(systemClock, "nowMs").mockImplementation(() => performance.now() + 11_000);
+      (start.mock.contexts.at(-1) as Replica).check();
+
+      await expect.poll(plainSegments, { timeout: 10_000 }).toBe(1);
+    });
+  });
 });
 
 describe.each([TEN_YEARS, -TEN_YEARS])("a clock that is off by %i days", (off) => {

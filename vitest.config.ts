@@ -52,6 +52,7 @@ const VERSIONS = [
   "test/{pino/transport,testing/simulated-cluster}.long.test.ts",
   "test/server/*.test.ts",
   "test/service/{unexpected-errors,http/http-output,http/http-relay,http/http-server}.test.ts",
+  "test/service/http/persistence.test.ts",
   "test/storage/{node-*,encryption/payload-cipher,log/golden-bytes}.test.ts",
   "test/transport/{grpc-peer-transport,tls-peers}.test.ts",
   "test/wire/{closed-connections,grpc/*,ports/*,records/json-records,tls/*}.test.ts",

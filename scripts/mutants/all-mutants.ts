@@ -2,6 +2,7 @@ import { CLIENT_BUGS } from "./bugs/clients.ts";
 import { CONSENSUS_BUGS } from "./bugs/consensus.ts";
 import { CORRUPTION_BUGS } from "./bugs/corruption.ts";
 import { ERASURE_BUGS } from "./bugs/erasure.ts";
+import { HTTP_BUGS } from "./bugs/http.ts";
 import { JOURNAL_BUGS } from "./bugs/journal.ts";
 import { KAFKA_BUGS } from "./bugs/kafka.ts";
 import { KEY_INDEX_BUGS } from "./bugs/key-index.ts";
@@ -39,6 +40,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...JOURNAL_BUGS,
   ...QUEUE_BUGS,
   ...KAFKA_BUGS,
+  ...HTTP_BUGS,
   ...LASTING_BUGS,
 ];
 

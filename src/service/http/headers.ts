@@ -72,10 +72,14 @@ export function ignoredHeaders(headers: IncomingHttpHeaders): readonly string[] 
     .map(([name, advice]) => `ignored the header ${name}: ${advice}`);
 }
 
+export function hasBody(headers: IncomingHttpHeaders): boolean {
+  return Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
+}
+
 /** Returns a warning if a read has a body, such as `curl -X GET -d from=3` sends. */
 export function ignoredBody(headers: IncomingHttpHeaders): string | undefined {
-  const hasBody = Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
-  return hasBody ? "ignored the body; a read takes its parameters in the URL: ?from=3" : undefined;
+  if (!hasBody(headers)) return undefined;
+  return "ignored the body; a read takes its parameters in the URL: ?from=3";
 }
 
 interface MediaType {

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
@@ -56,6 +57,7 @@ export class RecordOutput {
     // This id lets a reader resume here even if it loses the node before the first record.
     this.#response.write(`id: ${from - 1}${this.#ofLog}\n\n`);
     this.#beat(this.#scheduler);
+    endWithCaller(this.#response.req.socket);
   }
 
   /**
@@ -127,6 +129,15 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
   writeHead(response, EVENTS_TYPE);
   const text = `retry: ${RECONNECT_MS}\n: ${JSON.stringify(cause)}\n`;
   response.write(text, () => response.socket?.destroySoon());
+}
+
+/**
+ * Ends an event stream when its caller ends its half of the connection. That looks the same as a
+ * caller who has left, and whose place would stay taken until a heartbeat fails.
+ */
+function endWithCaller(socket: Socket): void {
+  if (socket.readableEnded) socket.destroySoon();
+  else socket.once("end", () => socket.destroySoon());
 }
 
 function writeHead(response: ServerResponse, type: string, bytes?: number): void {

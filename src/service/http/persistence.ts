@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Connection, Connections } from "../../wire/ports/connections.ts";
+import type { TlsCredentials } from "../../wire/tls/tls.ts";
 
 /**
  * How long a connection may be idle. nginx and the balancers of clouds keep one for up to ten
@@ -19,12 +20,16 @@ const LIBRARY_AGENTS = /^(?:curl|Go-http-client|Java-http-client)\//;
 export class PersistentConnection {
   readonly connection: Connection;
   readonly #connections: Connections;
+  readonly #tls: TlsCredentials | undefined;
+  readonly #handshakeOptions: TlsCredentials["options"] | undefined;
   #answered = 0;
   #pipelined = 0;
   #isKept = false;
 
-  constructor(connections: Connections, connection: Connection) {
+  constructor(connections: Connections, connection: Connection, tls?: TlsCredentials) {
     this.#connections = connections;
+    this.#tls = tls;
+    this.#handshakeOptions = tls?.options;
     this.connection = connection;
     connection.socket.setNoDelay(true);
     // A full port must replace an idle connection before a new one, which has had no time to speak.
@@ -38,7 +43,11 @@ export class PersistentConnection {
   /** Calls `serve` when all earlier requests are answered, so that appends keep their order. */
   inTurn(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
     if (response.socket !== null) return this.#begin(request, response, serve);
-    if (++this.#pipelined > MAX_PIPELINED) return void request.socket.destroy();
+
+    // This answer is behind the last one, so it is never sent. But Node.js stops reading from a
+    // connection when unsent answers pile up, which limits the memory.
+    if (this.#pipelined === MAX_PIPELINED) return void response.writeHead(503).end();
+    if (++this.#pipelined === MAX_PIPELINED) closeAfter(response);
 
     // Node.js has not finished with the earlier response when it emits this event.
     response.once("socket", () =>
@@ -56,9 +65,9 @@ export class PersistentConnection {
   }
 
   #begin(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
-    // An earlier answer has announced the end, so this request would never get its own.
-    if (request.socket.writableEnded) return;
-    if (mayAwaitClose(request)) closeAfter(response);
+    // The connection is ending, so this request would never get its answer.
+    if (!request.socket.writable) return;
+    if (mayAwaitClose(request) || this.#mayBeCut()) closeAfter(response);
 
     // Unless the request is kept, its client has a fixed time to take the answer.
     this.#connections.idleFor(this.connection, FIRST_CALL_TIMEOUT_MS);
@@ -70,6 +79,15 @@ export class PersistentConnection {
       this.#connections.idleFor(this.connection, KEEP_ALIVE_MS + FIRST_CALL_TIMEOUT_MS);
     });
     serve();
+  }
+
+  /**
+   * Whether the node may soon have to cut this connection without notice. A full port replaces idle
+   * connections, and the authority of replaced certificates may be the next thing to go.
+   */
+  #mayBeCut(): boolean {
+    const hasOldCertificates = this.#handshakeOptions !== this.#tls?.options;
+    return hasOldCertificates || this.#connections.isCrowded(this.connection.address);
   }
 }
 

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import type { Agent, IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { crossSiteRefusal, hostOf, isTestNetworkAlias } from "../../common/address.ts";
@@ -12,6 +13,7 @@ import {
   isLogName,
 } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
+import { Scope, within } from "../../common/scope.ts";
 import { leaderIn } from "../../runtime/node-api.ts";
 import { clusterMismatch, visibleError } from "../../wire/call-network.ts";
 import { CLUSTER_ID_KEY } from "../../wire/grpc/grpc-channel.ts";
@@ -28,6 +30,7 @@ import {
   ALLOW,
   awaitsContinue,
   checkMethod,
+  hasBody,
   HttpError,
   kindOf,
   meetsConditions,
@@ -67,11 +70,11 @@ interface Exchange {
   readonly response: ServerResponse;
   /** The name of the log in the URL. */
   readonly log: string;
-  readonly context?: ServiceContext;
-  readonly upload?: Upload | undefined;
+  context?: ServiceContext;
+  upload?: Upload | undefined;
   routes?: ReturnType<typeof leaderRoutes>;
   /** Whether a follower can pass the append on to the leader with the caller's rights. */
-  readonly isRelayable?: boolean;
+  isRelayable?: boolean;
 }
 
 interface HttpCall extends GuardedCall {
@@ -82,6 +85,10 @@ interface HttpCall extends GuardedCall {
 const MAX_SILENCE_MS = 60_000;
 /** How long a refused client may take to read the response. */
 const REFUSED_GRACE_MS = 5_000;
+/** How long a stopping node waits for the results of its open appends. */
+const STOP_GRACE_MS = 3_000;
+/** How long it then waits for the callers of the remaining appends to take their errors. */
+const LAST_ANSWERS_MS = 1_000;
 
 /**
  * The HTTP status of each error code. `curl --retry` repeats a request after 408, 429, 500, 502,
@@ -130,27 +137,58 @@ const HINTS: Partial<Readonly<Record<ErrorCode, string>>> = {
   NO_QUORUM: "a majority of the nodes must be up: `balsa status`",
 };
 
+function stopping(outcome: Outcome): LogError {
+  const hint = "send the request to another node, or again after the restart";
+  return new LogError("UNAVAILABLE", "this node is stopping", { outcome, hint });
+}
+
 /** Serves `/records` and `/logs/NAME/records`: appends with POST, reads and tails with GET. */
 export class HttpRecords {
   readonly #options: RecordsOptions;
   /** The requests that are being served. */
-  readonly #open = new Map<ServerResponse, HttpCall>();
-
+  readonly #open = new Map<Exchange, HttpCall>();
   readonly #agent: Agent;
+  #state: "serving" | "stopping" | "stopped" = "serving";
 
   constructor(options: RecordsOptions) {
     this.#options = options;
     this.#agent = relayAgent(options.tls);
   }
 
-  /** Ends the connections to the leader. */
-  close(): void {
+  /**
+   * Answers the open appends, and meanwhile serves one last request on each connection. If a kept
+   * connection ended without an answer, curl would repeat the append, and it would be stored twice.
+   */
+  async close(): Promise<void> {
+    this.#state = "stopping";
+    for (const { response } of this.#openAppends()) if (!response.headersSent) closeAfter(response);
+    await this.#untilAppendsEnd(STOP_GRACE_MS);
+
+    this.#state = "stopped";
+    for (const exchange of this.#openAppends()) {
+      if (exchange.response.headersSent) continue;
+      void this.#refuse(exchange, stopping(exchange.upload === undefined ? "failed" : "unknown"));
+    }
+    await this.#untilAppendsEnd(LAST_ANSWERS_MS);
     this.#agent.destroy();
+  }
+
+  #openAppends(): Exchange[] {
+    return [...this.#open.keys()].filter(({ request }) => request.method === "POST");
+  }
+
+  async #untilAppendsEnd(limitMs: number): Promise<void> {
+    using scope = new Scope().limit(this.#options.scheduler, limitMs);
+    while (!scope.signal.aborted) {
+      const ends = this.#openAppends().map(({ response }) => once(response, "close"));
+      if (ends.length === 0) return;
+      await within(scope.signal, Promise.allSettled(ends)).catch(() => undefined);
+    }
   }
 
   /** Ends the requests whose callers have lost their right. */
   endRefused(): void {
-    for (const [response, call] of this.#open) {
+    for (const [{ response }, call] of this.#open) {
       if (this.#options.access?.refusal(call, call.log) !== undefined) response.destroy();
     }
   }
@@ -164,7 +202,7 @@ export class HttpRecords {
   ): Promise<void> {
     const { method, headers } = request;
     const { pending } = this.#options;
-    let exchange: Exchange = { request, response, log };
+    const exchange: Exchange = { request, response, log };
     try {
       checkMethod(request);
       if (method === "OPTIONS") {
@@ -180,13 +218,14 @@ export class HttpRecords {
       const upload = query && new Upload({ context, pending, rights }, headers, query);
       // A follower can pass a token on, but not a certificate.
       const isByCertificate = call.connection.caller?.name !== undefined && !headers.authorization;
-      const isRelayable = !isByCertificate;
-      exchange = { ...exchange, context, upload, isRelayable };
+      Object.assign(exchange, { context, upload, isRelayable: !isByCertificate });
 
       if (upload === undefined) {
         await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
       } else await this.#append(exchange, context, upload, place);
     } catch (thrown) {
+      // `close` has answered already.
+      if (this.#state === "stopped" && response.headersSent) return;
       (exchange.context ?? this.#options.context).log.unexpected(LogError.from(thrown));
       await this.#refuse(exchange, visibleError(thrown));
     }
@@ -231,10 +270,11 @@ export class HttpRecords {
   }
 
   /** @throws LogError if the request may not be served */
-  #admit(
-    { log, request, response }: Exchange,
-    persistent: PersistentConnection,
-  ): { call: HttpCall; place: Place } {
+  #admit(exchange: Exchange, persistent: PersistentConnection): { call: HttpCall; place: Place } {
+    if (this.#state !== "serving") closeAfter(exchange.response);
+    if (this.#state === "stopped") throw stopping("failed");
+
+    const { log, request, response } = exchange;
     const { connection } = persistent;
     const { headers, method } = request;
     const { access, capacity, scheme } = this.#options;
@@ -256,9 +296,9 @@ export class HttpRecords {
     if (refusal !== undefined) throw this.#withChallenge(refusal, call);
 
     const place = capacity.take(kindOf(request));
-    this.#open.set(response, call);
+    this.#open.set(exchange, call);
     response.once("close", () => {
-      this.#open.delete(response);
+      this.#open.delete(exchange);
       place.release();
     });
 
@@ -460,13 +500,14 @@ export class HttpRecords {
   #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {
     const text = `${JSON.stringify(body)}\n`;
     // The client may stop sending when it sees the answer, and then the body has no known end.
-    if (!request.complete) closeAfter(response);
+    const isSending = !request.complete && hasBody(request.headers);
+    if (isSending) closeAfter(response);
     response.writeHead(status, {
       ...SAFE_HEADERS,
       "content-type": "application/json; charset=utf-8",
       "content-length": Buffer.byteLength(text),
     });
-    if (request.complete) return void response.end(text);
+    if (!isSending) return void response.end(text);
 
     // The client is still sending. Closing the connection now could lose the response.
     response.write(text);

@@ -37,7 +37,7 @@ const NOT_ADMITTED: ReadonlySet<number> = new Set([401, 403, 421]);
 interface RelayOptions {
   readonly scheduler: Scheduler;
   readonly tls?: TlsCredentials | undefined;
-  readonly agent?: Agent;
+  readonly agent: Agent;
 }
 
 /**
@@ -97,7 +97,7 @@ export class Relay implements Disposable {
     this.#outgoing = (tls === undefined ? plainRequest : secureRequest)(url, {
       method: "POST",
       headers: { ...Object.fromEntries(passed), [RELAYED]: "1" },
-      agent: options.agent ?? false,
+      agent: options.agent,
       ca: tls?.options.ca,
       // The leader's certificate need not have the address at which its HTTP port listens.
       checkServerIdentity: (name, certificate) =>

@@ -96,6 +96,8 @@ export async function startHttp(
     send(request, response, text(417, "the only expectation that is met here is 100-continue"));
   });
   server.keepAliveTimeout = KEEP_ALIVE_MS;
+  // Without this undocumented property, a caller that ends its half (`nc -N`) gets no answer.
+  Object.assign(server, { httpAllowHalfOpen: true });
 
   const emit = (connection: PersistentConnection, socket: Socket) => {
     connectionOf.set(socket, connection);
@@ -109,7 +111,7 @@ export async function startHttp(
     connections,
     serve: (connection) => {
       arrivals.count++;
-      const persistent = new PersistentConnection(connections, connection);
+      const persistent = new PersistentConnection(connections, connection, tls);
       if (secured === undefined) return emit(persistent, connection.socket);
       secured.accept(connection.socket, (encrypted, caller) => {
         connection.caller = caller;
@@ -127,10 +129,12 @@ export async function startHttp(
     connections,
     calls: capacity,
     endRefused: () => records.endRefused(),
-    close() {
+    async close() {
       stopAdvertising?.();
-      records.close();
-      return port.close();
+      const ended = port.stopListening();
+      await records.close();
+      connections.closeAll();
+      await ended;
     },
   };
 }

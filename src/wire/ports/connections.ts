@@ -106,6 +106,12 @@ export class Connections {
     return this.#maxHandshakes !== undefined;
   }
 
+  /** Whether more than half of the port is in use, or of the share of this address. */
+  isCrowded(address: string): boolean {
+    const { connections, perAddress } = this.#limits;
+    return this.#open.size > connections / 2 || this.#countOf(address) > perAddress / 2;
+  }
+
   /**
    * Accepts a new connection, and gives it to `serve` when its turn has come. Returns undefined
    * when it was refused.

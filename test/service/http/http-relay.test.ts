@@ -1,12 +1,12 @@
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { Agent, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Readable } from "node:stream";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { systemScheduler } from "../../../src/common/system-ports.ts";
 import { Relay } from "../../../src/service/http/relay.ts";
 
-const options = { scheduler: systemScheduler };
+const options = { scheduler: systemScheduler, agent: new Agent() };
 
 describe("A follower that passes a request on", () => {
   it("sends no token to another machine without TLS", () => {

@@ -1,7 +1,8 @@
 import { promises as dns } from "node:dns";
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
-import { request } from "node:https";
+import { Agent, request } from "node:https";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { portOf } from "../../../src/common/address.ts";
 import { startHttp } from "../../../src/service/http/server.ts";
@@ -66,6 +67,28 @@ describe("An HTTPS port", () => {
     const arrived = until(() => admit.mock.calls.length === 30).then(() => scheduler.advance(100));
     const [answers] = await Promise.all([Promise.all(posts), arrived]);
     expect(answers.map(({ statusCode }) => statusCode)).toEqual(answers.map(() => 200));
+  });
+
+  it("announces the end of a connection that is older than its certificate", async () => {
+    using authority = await TestAuthority.create();
+    const tls = await authority.load("balsa:node:n1");
+    await using cluster = await startFakeCluster(1);
+    const http = await startHttp(cluster.services[0].log, "127.0.0.1:0", { tls });
+    onTestFinished(() => http.close());
+    const agent = new Agent({ keepAlive: true, ca: readFileSync(authority.ca) });
+    const probe = async () => {
+      const sent = request(`https://${http.address}/livez`, { agent }).end();
+      const [answer] = (await once(sent, "response")) as [IncomingMessage];
+      await answer.toArray();
+      return answer.headers.connection;
+    };
+    expect(await probe()).toBe("keep-alive");
+
+    // The new certificate replaces the files of the old one.
+    await authority.files("balsa:node:n1");
+    await tls.refresh();
+
+    expect([await probe(), await probe()]).toEqual(["close", "keep-alive"]);
   });
 });
 

@@ -1,75 +1,9 @@
-import { once } from "node:events";
-import { Agent, type IncomingMessage, request } from "node:http";
-import { connect, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import { describe, expect, it, onTestFinished } from "vitest";
-import { portOf } from "../../../src/common/address.ts";
+import { describe, expect, it, vi } from "vitest";
 import { MAX_UPLOAD_BYTES } from "../../../src/service/http/capacity.ts";
-import { startHttp } from "../../../src/service/http/server.ts";
-import { frameRecords } from "../../../src/wire/records/frame-records.ts";
-import { startFakeCluster } from "../../support/fake-cluster.ts";
-import { until } from "../../support/until.ts";
-import { ManualScheduler } from "../../transport/manual-scheduler.ts";
-
-const KEPT = "host: localhost\r\nconnection: keep-alive\r\n";
-const PROBE = `GET /livez HTTP/1.1\r\n${KEPT}\r\n`;
-
-const appendOf = (body: string, path = "/records") =>
-  `POST ${path} HTTP/1.1\r\n${KEPT}content-length: ${body.length}\r\n\r\n${body}`;
-
-/** Starts a leader and a follower, whose time stands still. */
-async function serve(connections = 3200) {
-  const cluster = await startFakeCluster(2);
-  const scheduler = new ManualScheduler();
-  const options = { limits: { connections, perAddress: connections }, scheduler };
-  const [leader, follower] = await Promise.all(
-    cluster.services.map(({ log }) => startHttp(log, "127.0.0.1:0", options)),
-  );
-  const agent = new Agent({ keepAlive: true });
-  onTestFinished(async () => {
-    await Promise.all([leader.close(), follower.close()]);
-    await cluster[Symbol.asyncDispose]();
-    agent.destroy();
-  });
-
-  const post = async (body: string | Buffer, headers = {}, url = `${leader.address}/records`) => {
-    const sent = request(`http://${url}`, { method: "POST", agent, headers });
-    sent.write(body);
-    const [answer] = (await once(sent.end(), "response")) as [IncomingMessage];
-    await answer.toArray();
-    return answer;
-  };
-  const stored = () =>
-    cluster
-      .node("n1")
-      .frames.filter(({ header }) => header.type === "data")
-      .flatMap(frameRecords)
-      .map(({ value }) => Buffer.from(value).toString());
-  const send = (text: string) => new RawCaller(portOf(leader.address), text);
-  return { leader, follower, post, scheduler, send, stored };
-}
-
-class RawCaller {
-  readonly socket: Socket;
-  received = "";
-
-  constructor(port: number, text: string) {
-    this.socket = connect(port, "127.0.0.1").on("error", () => undefined);
-    this.socket.on("data", (chunk) => (this.received += chunk.toString())).write(text);
-  }
-
-  get statuses(): number[] {
-    return [...this.received.matchAll(/HTTP\/1\.1 (\d+)/g)].map(([, status]) => Number(status));
-  }
-
-  answered(count = 1): Promise<void> {
-    return until(() => this.statuses.length >= count);
-  }
-
-  ended(): Promise<void> {
-    return until(() => this.socket.destroyed);
-  }
-}
+import { turns, until } from "../../support/until.ts";
+import { appendOf, FOLLOW, KEPT, PROBE, serve } from "./raw-callers.ts";
 
 function probeWith(headers: string): string {
   return `GET /livez HTTP/1.1\r\nhost: localhost\r\n${headers}\r\n\r\n`;
@@ -144,6 +78,88 @@ describe("A connection of the HTTP port", () => {
     expect(stored()).toEqual(["first", "second"]);
   });
 
+  it.each([100, 3000])("answers each of %i pipelined appends that it stores", async (count) => {
+    const { send, stored } = await serve();
+
+    const caller = send(appendOf("a").repeat(count));
+    await caller.ended();
+
+    expect(caller.statuses).toEqual(Array(33).fill(200));
+    expect(stored()).toHaveLength(33);
+    expect(caller.received.split("HTTP/1.1").at(-1)).toMatch(/connection: close/i);
+  });
+
+  it("stops reading a flood of requests behind an event stream", async () => {
+    const { leader, send } = await serve();
+    const admit = vi.spyOn(leader.connections, "admit");
+
+    await send(FOLLOW + PROBE.repeat(20_000)).answered();
+    const [socket] = admit.mock.calls[0];
+    await until(() => socket.isPaused());
+    await turns(20);
+
+    expect(socket.bytesRead).toBeLessThan(200_000);
+  });
+
+  it("serves no request behind an announced close", async () => {
+    const { leader, post, send, stored } = await serve();
+    const admit = vi.spyOn(leader.connections, "admit");
+    const caller = send("");
+    await until(() => admit.mock.calls.length === 1);
+    const [socket] = admit.mock.calls[0];
+    // The end of the connection takes long, so the node still reads the second request.
+    socket._final = () => undefined;
+
+    caller.socket.write(appendOf("first").replace("connection: keep-alive\r\n", ""));
+    await caller.answered();
+    caller.socket.write(appendOf("behind"));
+    await until(() => socket.bytesRead === caller.socket.bytesWritten);
+    await post("later");
+
+    expect(caller.received).toMatch(/connection: close/i);
+    expect(stored()).toEqual(["first", "later"]);
+  });
+
+  it.each([
+    ["the metrics", "GET /metrics HTTP/1.0\r\n\r\n", /^HTTP\/1.1 200 /],
+    ["an append", appendOf("a"), /"records":1/],
+    ["a read", `GET /records HTTP/1.1\r\n${KEPT}\r\n`, /\r\n0\r\n\r\n$/],
+  ])("answers a caller that ends its half after it asks for %s", async (_, text, answer) => {
+    const { node, send } = await serve();
+    // A scrape takes several turns, as on a node with many logs.
+    vi.spyOn(node.reportPace, "isDue").mockReturnValue(true);
+    vi.spyOn(node.reportPace, "nextTurn").mockImplementation(() => turns(10));
+
+    const caller = send(text);
+    caller.socket.end();
+    await caller.ended();
+
+    expect(caller.received).toMatch(answer);
+  });
+
+  it("ends at once when the reader of an event stream leaves", async () => {
+    const { leader, send } = await serve();
+    const reader = send(FOLLOW);
+    await reader.answered();
+
+    reader.socket.end();
+    await until(() => leader.connections.count === 0);
+
+    expect(reader.statuses).toEqual([200]);
+  });
+
+  it("stays open after the refusal of a request without a body", async () => {
+    const { send } = await serve();
+
+    const caller = send(`DELETE /records HTTP/1.1\r\n${KEPT}\r\n`);
+    await caller.answered();
+    expect(caller.received).toMatch(/connection: keep-alive/i);
+
+    caller.socket.write(PROBE);
+    await caller.answered(2);
+    expect(caller.statuses).toEqual([405, 200]);
+  });
+
   it.each(["/records?nonsense", "/livez"])(
     "does not take the unread body of a POST to %s for a request",
     async (path) => {
@@ -165,14 +181,28 @@ describe("A connection of the HTTP port", () => {
 describe("The HTTP port", () => {
   it("replaces idle connections for new callers who have not spoken yet", async () => {
     const { leader, send } = await serve(5);
-    for (let i = 0; i < 5; i++) await send(appendOf("a")).answered();
+    for (let i = 0; i < 2; i++) await send(appendOf("a")).answered();
 
-    const callers = [send(""), send(""), send("")];
-    await until(() => leader.connections.closed.replaced === 3);
+    const callers = Array.from({ length: 5 }, () => send(""));
+    await until(() => leader.connections.closed.replaced === 2);
     for (const { socket } of callers) socket.write(PROBE);
 
     for (const caller of callers) await caller.answered();
-    expect(callers.flatMap(({ statuses }) => statuses)).toEqual([200, 200, 200]);
+    expect(callers.flatMap(({ statuses }) => statuses)).toEqual(Array(5).fill(200));
+  });
+
+  it("keeps half of its connections, and announces the end of the others", async () => {
+    const { leader, send } = await serve(10);
+
+    const kept: boolean[] = [];
+    for (let i = 0; i < 20; i++) {
+      const caller = send(appendOf("a"));
+      await caller.answered();
+      kept.push(/connection: keep-alive/i.test(caller.received));
+    }
+
+    expect(kept).toEqual(kept.map((_, at) => at < 5));
+    expect(leader.connections.closed.replaced).toBe(0);
   });
 
   it("refuses none of 200 small appends at once", async () => {
@@ -211,5 +241,72 @@ describe("The HTTP port", () => {
     expect(stored()).toHaveLength(20);
     // A pause of the machine may end the reuse now and then.
     expect(sockets.size).toBeLessThan(10);
+  });
+});
+
+describe("An HTTP port that stops", () => {
+  it("waits for neither idle connections nor event streams", async () => {
+    const { leader, send } = await serve();
+    const callers = [send(appendOf("a")), send(FOLLOW)];
+    for (const caller of callers) await caller.answered();
+
+    await leader.close();
+
+    expect(leader.connections.count).toBe(0);
+  });
+
+  it("answers an open append, and a last one on an idle connection", async () => {
+    const { leader, node, send, stored } = await serve();
+    const idle = send(PROBE);
+    await idle.answered();
+    node.autoCommit = false;
+    const waiting = send(appendOf("open"));
+    await until(() => stored().length === 1);
+
+    const closed = leader.close();
+    idle.socket.write(appendOf("new"));
+    await until(() => stored().length === 2 || idle.socket.destroyed);
+    node.commitAll();
+    await Promise.all([closed, idle.ended(), waiting.ended()]);
+
+    expect([idle.statuses, waiting.statuses]).toEqual([[200, 200], [200]]);
+    for (const { received } of [idle, waiting]) expect(received).toMatch(/connection: close/i);
+  });
+
+  it.each([
+    ["/records", 409],
+    ["/records?format=objects", 520],
+  ])("answers an append to %s that takes too long with %i", async (path, status) => {
+    const { leader, node, scheduler, send, stored } = await serve();
+    node.autoCommit = false;
+    const caller = send(appendOf("{}", path));
+    await until(() => stored().length === 1);
+
+    const closed = leader.close();
+    scheduler.advance(3000);
+    await Promise.all([closed, caller.ended()]);
+
+    expect(caller.statuses).toEqual([status]);
+    expect(caller.received).toContain('"outcome":"unknown"');
+  });
+
+  it("refuses new appends after 3 seconds, and ends although a body never comes", async () => {
+    const { leader, scheduler, send } = await serve();
+    const late = send(PROBE);
+    await late.answered();
+    const head = `POST /records HTTP/1.1\r\n${KEPT}expect: 100-continue\r\ncontent-length: 9`;
+    const caller = send(`${head}\r\n\r\n`);
+    await caller.answered();
+
+    const closed = leader.close();
+    scheduler.advance(3000);
+    await until(() => caller.statuses.length === 2 || caller.socket.destroyed);
+    late.socket.write(appendOf("late"));
+    await late.ended();
+    scheduler.advance(1000);
+    await closed;
+
+    expect(caller.statuses).toEqual([100, 409]);
+    expect(late.statuses).toEqual([200, 503]);
   });
 });

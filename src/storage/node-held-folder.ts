@@ -110,6 +110,10 @@ export function inodeIn({ dev, ino }: BigIntStats): string {
 
 async function linkTo(descriptor: number, inode: string): Promise<string | undefined> {
   const link = `/proc/self/fd/${descriptor}`;
+  // Node's permission model judges a call by its path, and may allow only the folder's own path.
+  const { permission } = process as Partial<NodeJS.Process>;
+  if (permission?.has("fs.write", `${link}/`) === false) return undefined;
+
   return (await leadsTo(`${link}/`, inode).catch(() => false)) ? link : undefined;
 }
 

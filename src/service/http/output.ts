@@ -1,6 +1,5 @@
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Socket } from "node:net";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
@@ -57,7 +56,7 @@ export class RecordOutput {
     // This id lets a reader resume here even if it loses the node before the first record.
     this.#response.write(`id: ${from - 1}${this.#ofLog}\n\n`);
     this.#beat(this.#scheduler);
-    endWithCaller(this.#response.req.socket);
+    endWithCaller(this.#response);
   }
 
   /**
@@ -132,12 +131,16 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
 }
 
 /**
- * Ends an event stream when its caller ends its half of the connection. That looks the same as a
- * caller who has left, and whose place would stay taken until a heartbeat fails.
+ * Ends a read when its caller ends its half of the connection. That looks the same as a caller who
+ * has left, and whose place and work would go on until a write fails.
  */
-function endWithCaller(socket: Socket): void {
-  if (socket.readableEnded) socket.destroySoon();
-  else socket.once("end", () => socket.destroySoon());
+export function endWithCaller(response: ServerResponse): void {
+  const { socket } = response.req;
+  const end = () => socket.destroySoon();
+  if (socket.readableEnded) return end();
+
+  socket.once("end", end);
+  response.once("close", () => socket.off("end", end));
 }
 
 function writeHead(response: ServerResponse, type: string, bytes?: number): void {

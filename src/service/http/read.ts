@@ -7,7 +7,7 @@ import type { LogRecord, TailResponse } from "../../wire/messages/log-messages.t
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
 import type { ServiceContext } from "../context.ts";
 import { acceptsEvents, ignoredBody, meetsConditions } from "./headers.ts";
-import { abortResponse, needsLength, RecordOutput, SAFE_HEADERS } from "./output.ts";
+import { abortResponse, endWithCaller, needsLength, RecordOutput, SAFE_HEADERS } from "./output.ts";
 import { type Query, queryOf } from "./query.ts";
 import { otherPartitions } from "./url.ts";
 import { getKey } from "../keys.ts";
@@ -89,6 +89,9 @@ class HttpRead {
   }
 
   async serve(): Promise<void> {
+    // The search for a key may go through the whole log without a write.
+    if (this.#query.key !== undefined) endWithCaller(this.#response);
+
     try {
       await this.#read();
     } catch (thrown) {

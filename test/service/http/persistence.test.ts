@@ -137,6 +137,33 @@ describe("A connection of the HTTP port", () => {
     expect(caller.received).toMatch(answer);
   });
 
+  it("gives up the search for a key when its caller leaves", async () => {
+    const { leader, node, send } = await serve();
+    const search = vi
+      .spyOn(node.replica().reader, "offsets")
+      .mockReturnValue(new Promise(() => {}));
+    const reader = send(PROBE.replace("/livez", "/records?key=rare"));
+    await until(() => search.mock.calls.length > 0);
+
+    reader.socket.destroy();
+    await until(() => leader.connections.count === 0);
+
+    await until(() => search.mock.calls[0][1]?.signal?.aborted === true);
+    expect(reader.statuses).toEqual([]);
+  });
+
+  it("answers the next request of a caller that ends its half after a read of a key", async () => {
+    const { send, stored } = await serve();
+    const caller = send(PROBE.replace("/livez", "/records?key=rare"));
+    await until(() => caller.received.endsWith("0\r\n\r\n"));
+
+    caller.socket.end(appendOf("a"));
+    await caller.ended();
+
+    expect(caller.statuses).toEqual([200, 200]);
+    expect(stored()).toEqual(["a"]);
+  });
+
   it("ends at once when the reader of an event stream leaves", async () => {
     const { leader, send } = await serve();
     const reader = send(FOLLOW);

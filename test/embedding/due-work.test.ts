@@ -157,40 +157,28 @@ describe("a short run after others", () => {
   });
 
   it.each([SMALL, COMPACTED])(
-    "stops trying to compress files that do not shrink: %j",
+    "does not deflate whole files that do not shrink: %j",
     async (settings) => {
       const options = { settings, config: DEFLATE };
-      const compress = vi.spyOn(SystemCompactionWorkers.prototype, "compress");
       await fill(options, randomBytes);
       for (let runs = 0; runs < 2; runs++) await appendOn(0, options);
-      expect(compress).toHaveBeenCalled();
-      compress.mockClear();
+      const compress = vi.spyOn(SystemCompactionWorkers.prototype, "compress");
 
       await appendOn(0, options);
 
-      expect(compress).not.toHaveBeenCalled();
+      const results = await Promise.all(compress.mock.results.map(({ value }) => value));
+      expect(results).toContainEqual({ kind: "unpromising" });
+      expect(results).not.toContainEqual({ kind: "larger" });
     },
   );
 
-  it("still compresses the segments of the previous run", async () => {
+  it.each([0, 2])("compresses the segments that %i runs have left plain", async (runs) => {
     await fill({ settings: SMALL }, zeros);
+    for (let run = 0; run < runs; run++) await appendOn(0, {});
 
     await appendOn(0, { config: DEFLATE });
 
     expect(plainSegments()).toBe(1);
-  });
-
-  it("compresses older segments too, once it has lasted ten seconds", async () => {
-    const start = vi.spyOn(Replica.prototype, "start");
-    await fill({ settings: SMALL }, zeros);
-    for (let runs = 0; runs < 2; runs++) await appendOn(0, {});
-
-    await runOn(0, { config: DEFLATE }, async () => {
-      vi.spyOn(systemClock, "nowMs").mockImplementation(() => performance.now() + 11_000);
-      (start.mock.contexts.at(-1) as Replica).check();
-
-      await expect.poll(plainSegments, { timeout: 10_000 }).toBe(1);
-    });
   });
 });
 

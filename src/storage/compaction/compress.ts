@@ -30,6 +30,8 @@ export interface CompressionTask {
   readonly keepFreeBytes: number;
   /** The limit on reads and writes together. 0 means no limit. */
   readonly bytesPerSecond: number;
+  /** Whether to give up if a sample of the file hardly shrinks. */
+  readonly samplesFirst?: boolean;
 }
 
 /**
@@ -38,15 +40,20 @@ export interface CompressionTask {
  * - `done`: The compressed file is verified and synced under `deflateName(path)`. The owner of the
  *   plain file then replaces it (`takeDeflated`).
  * - `larger`: Compression would save less than an eighth. No new file is left.
+ * - `unpromising`: A sample hardly shrank. Nothing was written.
  * - `corrupt`: The plain file does not match its footer. No new file is left.
  * - `noRoom`: The disk may not have room for both files. Nothing was written.
  */
 export type CompressionResult =
   | { readonly kind: "done"; readonly logicalBytes: number; readonly storedBytes: number }
-  | { readonly kind: "larger" | "corrupt" | "noRoom" };
+  | { readonly kind: "larger" | "unpromising" | "corrupt" | "noRoom" };
 
 /** The number of bytes that are read or compared at once. */
 const PIECE_BYTES = 1 << 20;
+/** A sample is a sixteenth of a file, taken from this many places. */
+const SAMPLE_PLACES = 16;
+const MIN_BYTES_PER_PLACE = 1 << 8;
+const MAX_BYTES_PER_PLACE = 1 << 14;
 
 /** Compresses a file. Compressing an already compressed file again repairs a corrupt head. */
 export async function compressFile(
@@ -64,6 +71,7 @@ export async function compressFile(
     if (room < (await file.size())) return { kind: "noRoom" };
     const plain = await readFooterOf(file);
     if (plain === undefined) return { kind: "corrupt" };
+    if (task.samplesFirst === true && !(await mayShrink(plain))) return { kind: "unpromising" };
 
     await removeDeflated(fileSystem, path);
     const result = await write(fileSystem, plain, task.blockBytes, limiter);
@@ -83,6 +91,18 @@ interface PlainFile {
   readonly file: File;
   readonly coveredBytes: number;
   readonly sha256: Uint8Array;
+}
+
+/** A sample shrinks less than its file, so it needs to save only a tenth. */
+async function mayShrink({ file, coveredBytes }: PlainFile): Promise<boolean> {
+  const step = Math.ceil(coveredBytes / SAMPLE_PLACES);
+  const length = Math.min(Math.max(Math.ceil(step / 16), MIN_BYTES_PER_PLACE), MAX_BYTES_PER_PLACE);
+
+  const pieces: Uint8Array[] = [];
+  for (let at = 0; at < coveredBytes; at += step) pieces.push(await readPiece(file, at, length));
+
+  const sample = Buffer.concat(pieces);
+  return deflateBlock(sample).storedBytes <= sample.length - sample.length / 10;
 }
 
 async function write(

@@ -259,11 +259,6 @@ export function isCompactedName(name: string): boolean {
   return COMPACTED.test(name);
 }
 
-/** Returns the index of the snapshot whose compaction wrote the file with this valid name. */
-export function compactedIndex(name: string): LogIndex {
-  return Number(name.split(/[-.]/)[1]) as LogIndex;
-}
-
 /** Returns the index in a manifest's name, or undefined if the name is not that of a manifest. */
 export function manifestIndex(name: string): LogIndex | undefined {
   const index = Number(MANIFEST.exec(name)?.[1]);

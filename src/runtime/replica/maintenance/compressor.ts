@@ -1,6 +1,5 @@
 import type { LogIndex } from "../../../common/brand.ts";
 import type { CompressionResult } from "../../../storage/compaction/compress.ts";
-import { compactedIndex } from "../../../storage/compaction/manifest.ts";
 import { DEFAULT_BLOCK_BYTES } from "../../../storage/compression/compressed-file.ts";
 import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../../storage/disk/layout.ts";
 import { DEFAULT_SPACE_MARKS } from "../../../storage/disk/reserve.ts";
@@ -9,11 +8,8 @@ import type { ReplicaContext } from "../replica-context.ts";
 
 type Context = Pick<
   ReplicaContext,
-  "clock" | "compacted" | "compactionWorkers" | "isGuest" | "log" | "options" | "tracer"
+  "compacted" | "compactionWorkers" | "isGuest" | "log" | "options" | "tracer"
 >;
-
-/** A guest's run counts as short for this long. */
-const SHORT_RUN_MS = 10_000;
 
 /** The segments that will soon be deleted or rewritten, and so are not worth compressing. */
 export interface ExpiringSegments {
@@ -40,15 +36,9 @@ export class Compressor {
   readonly #context: Context;
   /** The files that are corrupt or do not shrink. They are not tried again until the next start. */
   readonly #refused = new Set<string>();
-  /** The first entry of the previous run. Each run of a guest has its own term. */
-  readonly #previousRunFrom: number;
-  readonly #startedMs: number;
 
   constructor(context: Context) {
-    const { clock, log } = context;
     this.#context = context;
-    this.#previousRunFrom = log.tail.last.index + 1 - (log.terms().runs.at(-1)?.count ?? 0);
-    this.#startedMs = clock.nowMs();
   }
 
   /**
@@ -75,16 +65,6 @@ export class Compressor {
     return room && chosen.length > 0;
   }
 
-  /**
-   * Whether to try a file that became cold after entry `index`. A short run leaves out those from
-   * before the previous run. They have been tried, and no file records that they did not shrink.
-   */
-  #isDue(index: LogIndex): boolean {
-    const { clock, isGuest } = this.#context;
-    const isShortRun = isGuest === true && clock.nowMs() - this.#startedMs < SHORT_RUN_MS;
-    return !isShortRun || index + 1 >= this.#previousRunFrom;
-  }
-
   #coldFiles(): readonly Candidate[] {
     const { compacted, options } = this.#context;
     const directory = join(options.dataDirectory, SNAPSHOT_DIRECTORY);
@@ -93,7 +73,7 @@ export class Compressor {
     const names = new Set(plain.map(({ file }) => file).filter((file) => !corrupt.has(file)));
 
     return (compacted.manifest?.files ?? [])
-      .filter(({ name }) => names.has(name) && this.#isDue(compactedIndex(name)))
+      .filter(({ name }) => names.has(name))
       .map((file) => ({
         directory,
         file: file.name,
@@ -110,13 +90,10 @@ export class Compressor {
     const isIntact = ({ firstIndex, lastIndex }: SegmentStatus) =>
       !corrupt.some(({ index }) => index >= firstIndex && index <= lastIndex);
 
-    // A segment becomes cold when the next one is sealed.
-    const sealed = log.segments().filter(({ state }) => state === "sealed");
-    const firstDue = sealed.slice(1).findIndex(({ lastIndex }) => this.#isDue(lastIndex));
-    if (firstDue < 0) return [];
-
-    return sealed
-      .slice(firstDue, -1)
+    return log
+      .segments()
+      .filter(({ state }) => state === "sealed")
+      .slice(0, -1)
       .filter((one) => one.storedBytes === undefined && one.lastIndex > upTo && isIntact(one))
       .map(({ file, bytes }) => ({
         directory,
@@ -131,13 +108,15 @@ export class Compressor {
     bytesPerSecond: number,
     signal: AbortSignal,
   ): Promise<CompressionResult["kind"]> {
-    const { compactionWorkers, options, tracer } = this.#context;
+    const { compactionWorkers, isGuest, options, tracer } = this.#context;
     const { space = DEFAULT_SPACE_MARKS, compressionBlockBytes = DEFAULT_BLOCK_BYTES } = options;
     const task = {
       path: join(directory, file),
       blockBytes: compressionBlockBytes,
       keepFreeBytes: space.lowBytes + space.reserveBytes,
       bytesPerSecond,
+      // A guest starts often, and forgets each time which files do not shrink.
+      samplesFirst: isGuest === true,
     };
     const result = await compactionWorkers.compress(task, signal);
 

@@ -41,8 +41,8 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/maintenance/cleaner.ts",
-        find: "if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();",
-        replace: "await this.#compact();",
+        find: "if (replay.isOver || budgets.lowDisk.isLow) await this.#compactor.compact();",
+        replace: "await this.#compactor.compact();",
       },
     ],
     test: REPLAY_TEST,
@@ -90,7 +90,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "An operator removes the key of the compacted files.",
     edits: [
       {
-        file: "runtime/replica/maintenance/log-maintenance.ts",
+        file: "runtime/replica/maintenance/maintenance-commands.ts",
         find: "if (compacted.manifest === undefined)",
         replace: "if (compacted === undefined)",
       },

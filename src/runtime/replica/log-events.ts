@@ -47,7 +47,7 @@ export class LogEvents implements LogListener {
   segmentSealed(segment: SegmentStatus): void {
     const { file, lastIndex } = segment;
     this.#context.tracer.trace("segment.sealed", { file, lastIndex });
-    this.replica?.maintenance.segmentSealed(segment);
+    this.replica?.retention.segmentSealed(segment);
   }
 }
 

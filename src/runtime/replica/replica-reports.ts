@@ -38,7 +38,7 @@ interface ReplicaParts {
   readonly compactedKeys: CompactedKeys;
   readonly keyIndex: KeyIndex;
   readonly settings: Settings;
-  readonly maintenance: LogMaintenance;
+  readonly retention: LogMaintenance;
   readonly snapshotSender: SnapshotSender;
   readonly fileRepair: FileRepair;
 }
@@ -92,7 +92,7 @@ export class ReplicaReports {
       conflict: this.conflict,
       diskStalled: this.#parts.core.diskStall,
       fileCorrupt: this.#parts.fileRepair.awaited,
-      retentionHeld: this.#parts.maintenance.lastingHold,
+      retentionHeld: this.#parts.retention.lastingHold,
       upkeepDelayed: this.#tasks.cleaner.delay,
       compactionOverdue: this.#tasks.purgeDeadline.missed,
       lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,

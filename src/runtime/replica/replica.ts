@@ -28,6 +28,7 @@ import type { DueWorkApi, ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { Cleaner } from "./maintenance/cleaner.ts";
 import { LogMaintenance } from "./maintenance/log-maintenance.ts";
+import { MaintenanceCommands } from "./maintenance/maintenance-commands.ts";
 import { PurgeDeadline } from "./maintenance/purge-deadline.ts";
 import { Purges } from "./maintenance/purges.ts";
 import { RemoteTier } from "./maintenance/remote-tier.ts";
@@ -76,7 +77,8 @@ export class Replica implements ReplicaApi {
   readonly rolls: Rolls;
   readonly purges: Purges;
   readonly stoppedState: StoppedState;
-  readonly maintenance: LogMaintenance;
+  readonly retention: LogMaintenance;
+  readonly maintenance: MaintenanceCommands;
   readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
   readonly snapshotReceiver: SnapshotReceiver;
@@ -93,8 +95,8 @@ export class Replica implements ReplicaApi {
       this.settings.isCopying ||
       this.#context.log.segments().at(-2)?.state === "closed",
     skipDowntime: () => this.duties.skipDowntime(),
-    hasOverdue: () => this.maintenance.hasOverdue,
-    expireOverdue: () => this.maintenance.expireOverdue(),
+    hasOverdue: () => this.retention.hasOverdue,
+    expireOverdue: () => this.retention.expireOverdue(),
     isCleaning: () => this.#cleaner.isRunning || this.compactedKeys.delaysCompaction,
     isMoving: () => this.#tier.isMoving,
   };
@@ -149,7 +151,7 @@ export class Replica implements ReplicaApi {
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.checkHeaders = headerCheckOf(context.embedded);
     this.consumers = new StoredConsumers(context, this.proposals, this.reader.gate, {
-      holdTaken: () => this.maintenance.checkSoon(),
+      holdTaken: () => this.retention.checkSoon(),
       needsSource: (id) => this.fitness.needsSource(id),
     });
     this.cursors = new Cursors(context, this.proposals, this.reader.gate, this.consumers);
@@ -161,7 +163,7 @@ export class Replica implements ReplicaApi {
     this.#keyRetirement = new KeyRetirement(context, this.proposals);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
-    this.stoppedState = new StoppedState(context, this.reader, () => this.maintenance.checkSoon());
+    this.stoppedState = new StoppedState(context, this.reader, () => this.retention.checkSoon());
     this.purges = new Purges(context, this.proposals, this.rolls);
 
     const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
@@ -181,7 +183,8 @@ export class Replica implements ReplicaApi {
       this.#restore(checkpoint, keepSuffix),
     );
 
-    this.maintenance = new LogMaintenance(context, this, this.#cleaner, tier, [
+    this.retention = new LogMaintenance(context, this, this.#cleaner, tier);
+    this.maintenance = new MaintenanceCommands(context, this, this.#cleaner, [
       this.snapshotSender,
       this.snapshotReceiver,
       this.fileRepair,
@@ -228,7 +231,7 @@ export class Replica implements ReplicaApi {
     this.snapshotReceiver.start();
     this.compactedKeys.applied();
     this.keyIndex.applied();
-    this.maintenance.start(this.#restored);
+    this.retention.start(this.#restored);
     this.#context.budgets.checks.add(this);
 
     for (const peer of members.peers) {
@@ -259,7 +262,7 @@ export class Replica implements ReplicaApi {
     if (!this.settings.areChanging) this.duties.skipDowntime();
 
     const urgent = [
-      this.maintenance.isUrgent,
+      this.retention.isUrgent,
       this.settings.differFromTopic,
       this.duties.isUrgent,
       this.fitness.check(),
@@ -283,7 +286,7 @@ export class Replica implements ReplicaApi {
     }
 
     this.#purgeDeadline.review();
-    this.maintenance.checkRetention();
+    this.retention.checkRetention();
   }
 
   saveCommit(): boolean {
@@ -363,7 +366,7 @@ export class Replica implements ReplicaApi {
     this.snapshotReceiver.stop();
     this.fileRepair.stop();
     this.fileServer.stop();
-    this.#ended = this.maintenance.stop();
+    this.#ended = this.retention.stop();
     this.members.stop(error);
     this.fitness.stop();
     this.transfer.stop(error);
@@ -392,7 +395,7 @@ export class Replica implements ReplicaApi {
       this.#context.appendMoments?.steppedDown();
       this.#context.transport.closeStreams();
       this.snapshotSender.abort();
-      this.maintenance.steppedDown();
+      this.retention.steppedDown();
     }
 
     this.proposals.leaderChanged(led);
@@ -425,7 +428,7 @@ export class Replica implements ReplicaApi {
     else for (const part of this.#recordWaiters) part.applied();
 
     core.post({ type: "applied", index });
-    this.maintenance.applied();
+    this.retention.applied();
     if (isRevised) this.#announceState();
     this.proposals.openSoon();
   }
@@ -457,7 +460,7 @@ export class Replica implements ReplicaApi {
   /** Wakes the parts whose work follows from the state alone, and never from records. */
   #announceState(): void {
     this.#context.remote.applied();
-    this.maintenance.stateChanged();
+    this.retention.stateChanged();
     this.consumers.applied();
     this.#onStateChange?.();
   }
@@ -571,7 +574,7 @@ export class Replica implements ReplicaApi {
     this.compactedKeys.applied();
     this.keyIndex.applied();
     this.#context.remote.applied();
-    this.maintenance.stateReplaced();
+    this.retention.stateReplaced();
     this.reader.applied(false);
 
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });

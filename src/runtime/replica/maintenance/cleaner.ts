@@ -1,24 +1,21 @@
-import type { LogIndex, Offset } from "../../../common/brand.ts";
+import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import type { LogState } from "../../../statemachine/log-state.ts";
-import { compacts, type LogSettings, segmentLimit } from "../../../statemachine/settings.ts";
-import type { CompactionRequest } from "../../../storage/compaction/index.ts";
-import type { CompactionCounters, CompactionOutcome } from "../../../storage/compaction/types.ts";
+import { compacts, segmentLimit } from "../../../statemachine/settings.ts";
 import { isIntact } from "../../../storage/snapshots/checkpoints.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { BackgroundTask } from "../../background-task.ts";
-import type { CleaningJob } from "../../cleaning-queue.ts";
 import type { CompactedKeys } from "../reads/compacted-keys.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { Checkpointer } from "../checkpoints/checkpointer.ts";
 import { deriveImage, firstCheckpoint, originOf, termAt } from "../checkpoints/checkpoints.ts";
 import { partsOf } from "../log-parts.ts";
+import { Compactor } from "./compactor.ts";
 import { Compressor } from "./compressor.ts";
 import { type DeletionPlan, planDeletion } from "./deletion-plan.ts";
 import type { CleanupReason } from "./maintenance-api.ts";
 import { type RemoteTier, trimAdvice } from "./remote-tier.ts";
 import { gapText } from "./retention-status.ts";
-import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
+import { bytesOf } from "./retention.ts";
 import { pinnedByState } from "./state-pin.ts";
 import type { ReleasablePin, TransferPins } from "./transfer-pins.ts";
 
@@ -26,18 +23,6 @@ import type { ReleasablePin, TransferPins } from "./transfer-pins.ts";
 const RETRY_MS = 1000;
 /** While the log is idle, `tick` runs the cleaner only this often, since there is no new work. */
 const PASS_AT_REST_EVERY_MS = 9500;
-/** A compaction that did not fit is tried again when the free space has grown by this factor. */
-const MORE_ROOM = 1.1;
-/** A compaction without a deadline lets others go first for this long, so it does not starve. */
-const DUE_AFTER_MS = 600_000;
-
-/** A compaction that the newest snapshot orders. */
-interface DueCompaction {
-  readonly order: CompactionRequest;
-  readonly segments: readonly SegmentStatus[];
-  /** The last of `segments`, which ends at the snapshot. */
-  readonly last: SegmentStatus;
-}
 
 /**
  * Deletes and compacts this node's files as far as the committed log allows. It compacts up to the
@@ -50,29 +35,11 @@ export class Cleaner {
   readonly #pins: TransferPins;
   readonly #context: ReplicaContext;
   readonly #tier: Pick<RemoteTier, "covers">;
-  readonly #compactedKeys: Pick<CompactedKeys, "covers">;
   /** Undefined if this node does not compress files. */
   readonly #compressor: Compressor | undefined;
+  readonly #compactor: Compactor;
   readonly #task: BackgroundTask;
-  #compaction: AbortController | undefined;
   #compression: AbortController | undefined;
-  /**
-   * The number of deletable segments that may wait for a running compaction. It doubles each time a
-   * compaction is aborted, so that one eventually finishes.
-   */
-  #maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
-  /**
-   * The last compaction that was not worthwhile. It is tried again after the next snapshot or a
-   * change of the ratio.
-   */
-  #skipped:
-    | { readonly upTo: LogIndex; readonly ratio: number; readonly dirtyRatio: number }
-    | undefined;
-  /**
-   * The last compaction that did not fit on the disk. It is tried again after the next snapshot or
-   * when more space is free.
-   */
-  #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   #passAtRestMs = 0;
   #isDeleting = false;
   #suspended = false;
@@ -86,13 +53,18 @@ export class Cleaner {
   ) {
     this.#context = context;
     this.#tier = tier;
-    this.#compactedKeys = compactedKeys;
     this.#pins = pins;
 
     this.#task = new BackgroundTask(context, { step: () => this.#step(), retryMs: RETRY_MS });
     this.checkpointer = new Checkpointer(context, (durationMs) => {
       context.metrics.trace.checkpointed(durationMs);
       this.wake();
+    });
+    this.#compactor = new Compactor(context, compactedKeys, {
+      saveCheckpoint: (segment) => this.#saveCheckpoint(segment),
+      isPaused: () => this.#stopped || this.#suspended,
+      passAgain: () => this.#task.wake(),
+      waitingBytes: () => this.#waitingBytes(),
     });
     this.#compressor =
       context.options.compressionType === "deflate" ? new Compressor(context) : undefined;
@@ -104,13 +76,7 @@ export class Cleaner {
    */
   wake(): void {
     if (this.#stopped) return;
-    if (!this.#compacts) this.#compaction?.abort();
-    // Deletions wait for a running compaction, because it reads those segments. The compaction is
-    // aborted if too many are waiting.
-    if (this.#compaction?.signal.aborted === false && this.#isHeldTooMuch()) {
-      this.#compaction.abort();
-      this.#maxWaitingSegments *= 2;
-    }
+    this.#compactor.review();
     if (!this.#suspended) this.#task.wake();
   }
 
@@ -129,7 +95,7 @@ export class Cleaner {
 
     // A replay may pass through a policy or a key that no longer applies. But on a full disk it may
     // not end before a compaction has made room.
-    if (replay.isOver || budgets.lowDisk.isLow) await this.#compact();
+    if (replay.isOver || budgets.lowDisk.isLow) await this.#compactor.compact();
     if (this.#compressor !== undefined) await this.#compress(this.#compressor);
   }
 
@@ -212,7 +178,7 @@ export class Cleaner {
     if (lastIndex <= this.#context.compacted.upTo.index) return "compaction";
     if (nextOffset > logStart) return "local retention";
     // An empty segment at the log's start waits for neither a trim nor a compaction.
-    return this.#compacts ? "compaction" : "retention";
+    return this.#compactor.isOn ? "compaction" : "retention";
   }
 
   /**
@@ -236,145 +202,6 @@ export class Cleaner {
     const hasPassed = store.list().some((one) => one.corruption !== undefined && one.index < start);
     // A checkpoint that is being saved now is not on the list, and stays.
     if (going.size > 0 || hasPassed) await store.prune((at) => !going.has(at), start);
-  }
-
-  /** Decides whether a compaction is due, and of which segments. It changes nothing. */
-  #dueCompaction(): DueCompaction | undefined {
-    const { compacted, log, logRef, state } = this.#context;
-    const { settings, snapshotMark } = state;
-    if (settings === undefined || !compacts(settings)) return undefined;
-    if (snapshotMark.index <= compacted.upTo.index) return undefined;
-    if (this.#wasSkipped(settings) || this.#stillLacksRoom()) return undefined;
-    if (snapshotMark.index <= log.start.last.index) return undefined;
-    // A compaction would stop at the corrupt file each time.
-    if (compacted.corruption.length > 0) return undefined;
-
-    const segments = this.#segmentsToCompact();
-    const last = segments.at(-1);
-    if (last === undefined) return undefined;
-
-    // The order is fixed now, because entries that are applied later may move the snapshot.
-    const order = { ...orderOf(state, settings, compacted.upTo.index), logId: logRef.id };
-    return { order, segments, last };
-  }
-
-  #wasSkipped({ minCleanableDirtyRatio }: LogSettings): boolean {
-    const { index } = this.#context.state.snapshotMark;
-    return this.#skipped?.upTo === index && this.#skipped.ratio === minCleanableDirtyRatio;
-  }
-
-  #stillLacksRoom(): boolean {
-    const { directory, state } = this.#context;
-    return (
-      this.#tooLarge?.upTo === state.snapshotMark.index &&
-      directory.space.spareBytes <= MORE_ROOM * this.#tooLarge.spareBytes
-    );
-  }
-
-  /**
-   * Returns the segments between the compacted log and the snapshot. Returns none if one of them is
-   * missing or not sealed.
-   */
-  #segmentsToCompact(): readonly SegmentStatus[] {
-    const { compacted, log, state } = this.#context;
-    const { index } = state.snapshotMark;
-    const segments = log
-      .segments()
-      .filter((one) => one.firstIndex > compacted.upTo.index && one.lastIndex <= index);
-
-    const [first, last] = [segments[0], segments.at(-1)];
-    const sealed = segments.every((segment) => segment.state === "sealed");
-    if (!sealed || first === undefined || last?.lastIndex !== index) return [];
-
-    // Records may be missing between the compacted log and the log only below the log start.
-    const follows = first.firstIndex === compacted.upTo.index + 1;
-    return !follows && first.baseOffset > state.logStartOffset ? [] : segments;
-  }
-
-  /** Carries out the compaction that is due, if any. The next pass deletes its segments. */
-  async #compact(): Promise<void> {
-    const { compacted, directory, tracer } = this.#context;
-    const due = this.#dueCompaction();
-    if (due === undefined) return;
-    const { order, segments, last } = due;
-
-    // This check comes first, because the steps below may read the whole log, after every start.
-    const skipped = compacted.trySkip(order, segments);
-    if (skipped !== undefined) {
-      tracer.trace("compaction.started", { upTo: order.index });
-      this.#noteOutcome(order, skipped);
-      return this.#traceFinished(order, skipped, compacted.counters);
-    }
-
-    // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
-    // caught up.
-    if (!this.#compactedKeys.covers(last.nextOffset)) return;
-    await this.#saveCheckpoint(last);
-    if (this.#stopped || this.#suspended || !this.#compacts) return;
-
-    // The logs of a node take turns.
-    this.#compaction = new AbortController();
-    const { signal } = this.#compaction;
-    const { cleaning } = this.#context.budgets;
-    const job = this.#jobOf(order, segments);
-    const isPermitted = cleaning.tryBegin(job) || (await cleaning.begin(job, signal));
-
-    const before = compacted.counters;
-    let spareBytes = 0;
-    try {
-      if (!isPermitted) return;
-      // The free space is measured again, because another log's compaction may have just used some.
-      await directory.space.check();
-      if (!cleaning.fits(job)) return this.#task.wake();
-      spareBytes = directory.space.spareBytes;
-
-      tracer.trace("compaction.started", { upTo: order.index });
-      const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
-      this.#noteOutcome(order, outcome);
-      this.#traceFinished(order, outcome, before);
-    } catch (thrown) {
-      if (thrown instanceof LogError && thrown.code === "STORAGE_FULL") {
-        this.#tooLarge = { upTo: order.index, spareBytes };
-      }
-      throw thrown;
-    } finally {
-      if (isPermitted) cleaning.end(job);
-      this.#compaction = undefined;
-    }
-  }
-
-  /** A purge has a deadline: the leader orders it when half of the log's maximum lag is left. */
-  #jobOf({ isPurge }: CompactionRequest, segments: readonly SegmentStatus[]): CleaningJob {
-    const { clock, compacted, directory, state } = this.#context;
-    const bytes = bytesOf([...compacted.segments(), ...segments]);
-    const room = (): number => directory.space.spareBytes;
-    if (isPurge !== true) return { bytes, room, dueMs: clock.nowMs() + DUE_AFTER_MS };
-    const lagMs = Math.min(state.settings?.maxCompactionLagMs ?? DUE_AFTER_MS, DUE_AFTER_MS);
-    return { bytes, room, dueMs: clock.nowMs() + lagMs / 2, hasDeadline: true };
-  }
-
-  #noteOutcome({ index, rules }: CompactionRequest, outcome: CompactionOutcome): void {
-    this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
-    this.#tooLarge = undefined;
-    if (outcome.kind === "skipped") {
-      const ratio = rules.minCleanableDirtyRatio;
-      this.#skipped = { upTo: index, ratio, dirtyRatio: outcome.dirtyRatio };
-    } else this.#task.wake();
-  }
-
-  #traceFinished(
-    { index }: CompactionRequest,
-    outcome: CompactionOutcome,
-    before: CompactionCounters,
-  ): void {
-    const { compacted, tracer } = this.#context;
-    const { bytesWritten, recordsDropped } = compacted.counters;
-    tracer.trace("compaction.finished", {
-      upTo: index,
-      outcome: outcome.kind,
-      bytesWritten: bytesWritten - before.bytesWritten,
-      recordsDropped: recordsDropped - before.recordsDropped,
-    });
   }
 
   /** Compresses only a few files per pass, so that deletions need not wait long. */
@@ -412,13 +239,12 @@ export class Cleaner {
   get delay(): string | undefined {
     const { failure } = this.#task;
     if (failure !== undefined) return `cannot delete or compact segments: ${failure.error.message}`;
-    const { log, state } = this.#context;
+    const { state } = this.#context;
     const obstacle = state.remote && this.plan().obstacle;
     if (obstacle?.kind === "gap") {
       return `${gapText(obstacle.range)}; ${trimAdvice(this.#context, obstacle.range.nextOffset)}`;
     }
-    const isDue = (this.#tooLarge?.upTo ?? 0) > log.start.last.index;
-    return isDue && this.#compacts ? "its disk has no room for a compaction" : undefined;
+    return this.#compactor.delay;
   }
 
   get isRunning(): boolean {
@@ -434,18 +260,11 @@ export class Cleaner {
   get obstacle(): CleanupReason | undefined {
     // Report nothing while the cleaner runs, because it may succeed where it failed last time.
     if (this.#task.isRunning) return undefined;
-    const { compacted, state } = this.#context;
+    const { compacted } = this.#context;
     const [corrupt] = compacted.corruption;
     const delay = corrupt === undefined ? this.delay : `${corrupt.file} must be repaired first`;
     if (delay !== undefined) return { reason: "delayed", explanation: delay };
-
-    if (this.#skipped?.upTo !== state.snapshotMark.index) return undefined;
-    const { dirtyRatio, ratio } = this.#skipped;
-    const percent = Math.floor(dirtyRatio * 1000) / 10;
-    const explanation =
-      `a compaction is not worth it yet: ${percent} % of the log is new, ` +
-      `and min.cleanable.dirty.ratio is ${ratio}`;
-    return { reason: "dirty ratio", explanation };
+    return this.#compactor.obstacle;
   }
 
   /** Pauses the cleaner before a snapshot replaces the log. Resolves when all writes have ended. */
@@ -468,13 +287,8 @@ export class Cleaner {
     await this.#task.stop();
   }
 
-  get #compacts(): boolean {
-    const { settings } = this.#context.state;
-    return settings !== undefined && compacts(settings);
-  }
-
   #abort(): void {
-    this.#compaction?.abort();
+    this.#compactor.abort();
     this.#compression?.abort();
   }
 
@@ -491,46 +305,11 @@ export class Cleaner {
     }
   }
 
-  #isHeldTooMuch(): boolean {
-    const { settings } = this.#context.state;
+  #waitingBytes(): number {
     // Count only the segments that could be deleted now if no compaction were running. Segments
     // that are pinned for a follower do not count.
     const { pinnedFrom = Number.POSITIVE_INFINITY } = this.#pins;
     const waiting = this.plan().going.filter(({ lastIndex }) => lastIndex < pinnedFrom);
-    return bytesOf(waiting) > this.#maxWaitingSegments * (settings ? segmentLimit(settings) : 0);
+    return bytesOf(waiting);
   }
-}
-
-function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex): CompactionRequest {
-  const { snapshotMark, logStartOffset, purge } = state;
-  const { deleteRetentionMs, minCompactionLagMs, minCleanableDirtyRatio } = settings;
-  const { compactionStrategy: strategy } = settings;
-  const segmentBytes = segmentLimit(settings);
-
-  return {
-    index: snapshotMark.index,
-    snapshotTimestamp: snapshotMark.timestamp,
-    period: snapshotMark.period,
-    keyId: state.encryptionKeys.at(-1)?.keyId,
-    periodStarts: state.periods.map(({ index }) => index),
-    logStartOffset,
-    // A purge is a compaction that the leader has made mandatory. If this node has not carried out
-    // the latest purge yet, this compaction serves as that purge, even if a later snapshot has
-    // ordered this compaction.
-    isPurge: (purge?.index ?? 0) > compactedTo,
-    cover: purge && {
-      nextOffset: purge.nextOffset,
-      timestamp: purge.coveredMs,
-      period: purge.period,
-    },
-    rules: {
-      strategy,
-      deleteRetentionMs,
-      keepsLastRecord: settings.compactionKeepLastRecord,
-      minCompactionLagMs,
-      minCleanableDirtyRatio,
-      segmentBytes,
-      windowMs: settings.compactionWindowMs,
-    },
-  };
 }

@@ -7,36 +7,18 @@ import { bytesText } from "../../config/quantity.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import type { RestoredState } from "../checkpoints/checkpoints.ts";
 import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
-import {
-  deletesRecords,
-  type SavedState,
-  snapshotRefusal,
-  STILL_SAVING,
-  trimRefusal,
-  withoutDeletion,
-} from "../embedded-state.ts";
-import { keysOf } from "../encryption.ts";
+import { deletesRecords, trimRefusal, withoutDeletion } from "../embedded-state.ts";
 import { settingsInForce } from "../features.ts";
 import { ConsumerMonitor } from "../holds/consumer-monitor.ts";
-import type { Unprocessed, VisibilityCheck } from "../holds/consumers.ts";
+import type { Unprocessed } from "../holds/consumers.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import { emptiedTo, usesCompacted } from "../log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
-import { stateKeys } from "../stored-texts.ts";
 import type { Cleaner } from "./cleaner.ts";
 import { CommitAges } from "./commit-ages.ts";
-import { diskBytesOf, type LogStatistics } from "./log-statistics.ts";
-import type {
-  MaintenanceApi,
-  SegmentRetention,
-  SegmentSelection,
-  SnapshotReport,
-  SnapshotStatus,
-} from "./maintenance-api.ts";
 import type { Purges } from "./purges.ts";
 import type { RemoteTier } from "./remote-tier.ts";
-import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
 import {
   bytesOf,
   decideRetention,
@@ -47,7 +29,6 @@ import {
   type RetentionInput,
 } from "./retention.ts";
 import type { Rolls } from "./rolls.ts";
-import { cleanupOf } from "./snapshot-cleanup.ts";
 import type { StoppedState } from "./stopped-state.ts";
 
 /**
@@ -61,9 +42,6 @@ const LONG_LIMIT_MS = 3_600_000;
  * in the log, one seal goes without a check.
  */
 const SEGMENTS_PER_SKIPPED_CHECK = 500;
-
-/** How often `snapshotAndClean` checks whether the compaction and the deletions have finished. */
-const CLEANUP_POLL_MS = 50;
 
 /**
  * A problem is reported once a consumer has kept retention from deleting the same segment for this
@@ -80,17 +58,12 @@ interface Parts {
   readonly stoppedState: StoppedState;
 }
 
-/** A part of the replica that may be sending or receiving files. */
-interface Transferring {
-  transfers(): SnapshotStatus["transfers"];
-}
-
 /**
  * Decides what happens to the segments of the log. The leader appends its decisions as entries,
  * which follow from the retention rules or from an operator's command. The cleaner then does what
  * the committed entries allow.
  */
-export class LogMaintenance implements MaintenanceApi {
+export class LogMaintenance {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #consumers: StoredConsumers;
@@ -101,7 +74,6 @@ export class LogMaintenance implements MaintenanceApi {
   readonly #settings: Settings;
   readonly #stoppedState: StoppedState;
   readonly #tier: RemoteTier;
-  readonly #transferring: readonly Transferring[];
   readonly #ages = new CommitAges();
   /** The values that were last traced. */
   #logStartOffset = Offset(0);
@@ -122,14 +94,13 @@ export class LogMaintenance implements MaintenanceApi {
   #sealsWithoutCheck = 0;
   /** True once the program of a guest can no longer be about to raise the retention. */
   #isRetentionFinal = false;
-  #stopped = false;
+  isStopped = false;
 
   constructor(
     context: ReplicaContext,
     { consumers, proposals, purges, rolls, settings, stoppedState }: Parts,
     cleaner: Cleaner,
     tier: RemoteTier,
-    transferring: readonly Transferring[],
   ) {
     this.#context = context;
     this.#proposals = proposals;
@@ -141,7 +112,6 @@ export class LogMaintenance implements MaintenanceApi {
     this.#settings = settings;
     this.#stoppedState = stoppedState;
     this.#tier = tier;
-    this.#transferring = transferring;
     this.stateReplaced();
   }
 
@@ -153,7 +123,7 @@ export class LogMaintenance implements MaintenanceApi {
     if (!this.#mayPropose()) return;
     this.#stoppedState.warnOfSettings();
 
-    const input = { ...this.#retentionInput(), keepsOverdue: this.#keepsOverdue() };
+    const input = { ...this.retentionInput(), keepsOverdue: this.#keepsOverdue() };
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
     const decision = decideRetention(input);
     this.#noteHeld(decision);
@@ -170,7 +140,7 @@ export class LogMaintenance implements MaintenanceApi {
   /** Whether the retention rules would delete records now. */
   get hasOverdue(): boolean {
     if (!this.#proposals.open || this.#context.state.settings === undefined) return false;
-    return decideRetention(this.#retentionInput()).trim !== undefined;
+    return decideRetention(this.retentionInput()).trim !== undefined;
   }
 
   /** Ends the wait of {@link #keepsOverdue}. */
@@ -187,7 +157,7 @@ export class LogMaintenance implements MaintenanceApi {
   }
 
   #mayPropose(): boolean {
-    if (this.#isProposing || this.#stopped || !this.#proposals.open) return false;
+    if (this.#isProposing || this.isStopped || !this.#proposals.open) return false;
     // Wait while new settings are being appended, because they may keep records that the current
     // settings would delete.
     if (this.#context.state.settings === undefined || this.#settings.areChanging) return false;
@@ -196,7 +166,7 @@ export class LogMaintenance implements MaintenanceApi {
     return !this.#proposals.isStartingPeriod;
   }
 
-  #retentionInput(): RetentionInput {
+  retentionInput(): RetentionInput {
     const { log, state, compacted, clock, remote, time, leader } = this.#context;
     const isCompacted = usesCompacted(this.#context);
     const leads = leader.role === "leader";
@@ -306,7 +276,7 @@ export class LogMaintenance implements MaintenanceApi {
 
   /** Stops all maintenance, and resolves when all writes have ended. */
   async stop(): Promise<void> {
-    this.#stopped = true;
+    this.isStopped = true;
     this.#cleaner.checkpointer.stop();
     this.#tier.stop();
     this.#rolls.abandon(new LogError("CLOSED", "the node is shutting down"));
@@ -389,163 +359,8 @@ export class LogMaintenance implements MaintenanceApi {
     return `retention keeps ${bytesText(bytes)} beyond its limits for unprocessed records`;
   }
 
-  async trim(beforeOffset: Offset): Promise<Offset> {
-    const { embedded, state, tracer } = this.#context;
-    this.#needLeader();
-
-    const logStartOffset = Offset(Math.min(beforeOffset, state.highWatermark));
-    if (logStartOffset > state.logStartOffset) {
-      const refusal = embedded && trimRefusal(embedded, logStartOffset);
-      if (refusal !== undefined) throw refusal;
-      if (logStartOffset === embedded?.savedTo) {
-        tracer.trace("state.saved", { logStartOffset, bytes: embedded.savedBytes ?? 0 });
-      }
-      await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
-    }
-
-    this.checkRetention();
-    return state.logStartOffset;
-  }
-
-  roll(withoutRecords?: boolean): Promise<LogIndex> {
-    return this.#rolls.roll(withoutRecords);
-  }
-
-  async triggerSnapshot(): Promise<LogIndex> {
-    const { embedded, state, log } = this.#context;
-    const refusal = snapshotRefusal(settingsInForce(this.#context));
-    if (refusal !== undefined && embedded !== undefined) throw refusal;
-    this.#needLeader();
-    if (refusal !== undefined && (await this.#stoppedState.find())) throw refusal;
-    if (this.#purges.isUseful) return this.#purges.order();
-
-    const index = LogIndex((await this.roll()) - 1);
-    if (index <= Math.max(state.snapshotMark.index, log.start.last.index)) {
-      return state.snapshotMark.index;
-    }
-    await this.#rolls.sealedAt(index);
-
-    // With remote storage, a snapshot entry would let nodes delete the segments that
-    // `local.retention` keeps. The nodes save a checkpoint at this index even without the entry.
-    if (state.remote !== undefined && !compacts(settingsInForce(this.#context))) return index;
-
-    // If compaction were switched on later, it would reach this entry, beyond the saved state.
-    if (await this.#stoppedState.find().catch(this.#context.unexpected)) return index;
-    await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
-    return state.snapshotMark.index;
-  }
-
-  async snapshotAndClean(waitMs: number): Promise<SnapshotReport> {
-    const { clock, compacted, embedded, log, scheduler, state } = this.#context;
-    const untilMs = clock.nowMs() + waitMs;
-    const previous = state.snapshotMark.index;
-    const atCall = { segments: log.segments(), compacted: compacted.segments() };
-    const index = await this.triggerSnapshot();
-
-    const sealed = log.segments();
-    const next = sealed.find(({ firstIndex }) => firstIndex > index);
-    const offset = next?.baseOffset ?? log.start.nextOffset;
-    const isCovered = index > 0 && index <= state.snapshotMark.index;
-    const snapshot = !isCovered ? "none" : index > previous ? "taken" : "unchanged";
-
-    // `before` lists the files as they were before the cleanup. It uses the segments' current
-    // sizes, because the active segment has grown since this method was called. The segments that
-    // were deleted meanwhile come from `atCall`.
-    const gone = atCall.segments.filter(({ firstIndex }) => firstIndex <= log.start.last.index);
-    const before = { ...atCall, segments: [...gone, ...sealed] };
-
-    // The state is saved after the roll, so that its trim frees all the sealed segments.
-    const saved = embedded?.save && (await this.#savedWithin(waitMs, embedded.save()));
-
-    for (;;) {
-      const cleanup = cleanupOf(index, before, {
-        ...this.#statusInput(),
-        obstacle: this.#cleaner.obstacle,
-        isEmbedded: embedded !== undefined,
-        isPurged: (state.purge?.index ?? 0) >= index,
-      });
-      if (saved === "late") {
-        return { index, offset, snapshot, cleanup: { ...cleanup, ...STILL_SAVING } };
-      }
-
-      const report: SnapshotReport = {
-        index,
-        offset,
-        snapshot,
-        cleanup,
-        ...(saved && { state: saved }),
-      };
-      const isDeleting = cleanup.deletedSegments > 0 && this.#cleaner.isDeleting;
-      const hasEnded = cleanup.reason !== "in progress" && !isDeleting;
-      if (hasEnded || clock.nowMs() >= untilMs) return report;
-
-      await new Promise<void>((resolve) => scheduler.after(CLEANUP_POLL_MS, resolve));
-      // The snapshot is committed, so the call has succeeded even if the node stops or steps down.
-      if (this.#stopped || !this.#proposals.open) return report;
-    }
-  }
-
-  /** A large state takes longer than a caller waits. A caller without a limit gives 0. */
-  #savedWithin(waitMs: number, saving: Promise<SavedState>): Promise<SavedState | "late"> {
-    if (waitMs === 0) return saving;
-    return new Promise((resolve, reject) => {
-      const cancel = this.#context.scheduler.after(waitMs, () => resolve("late"));
-      void saving.then(resolve, reject).finally(cancel);
-    });
-  }
-
-  retentionStatus(
-    select?: SegmentSelection,
-    maySee?: VisibilityCheck,
-  ): readonly SegmentRetention[] {
-    const { encryptionKeys: keys } = this.#context.state;
-    const found = retentionStatusOf(this.#statusInput(), select, maySee);
-    if (keys.length === 0) return found;
-    return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
-  }
-
-  stateKeys(): readonly string[] {
-    const { compacted, logRef, nodeId, state } = this.#context;
-    // The caller adds the keys of the listed files, and takes all others for unneeded.
-    if (compacted.manifest === undefined) {
-      throw new LogError(
-        "UNAVAILABLE",
-        `${nodeId} does not know the keys of the log ${logRef.name}: its manifest is corrupt`,
-        { hint: "remove no key until `balsa check` shows that the file is repaired" },
-      );
-    }
-    return stateKeys(state);
-  }
-
-  diskBytes(): number {
-    const { compacted, log } = this.#context;
-    return diskBytesOf([...compacted.segments(), ...log.segments()]);
-  }
-
-  snapshots(): SnapshotStatus {
-    const { compacted, directory, state } = this.#context;
-    // A snapshot that the leader sent is in the hard state before it is in the log's state.
-    const recorded = directory.hardState.current.lastIncluded?.index ?? LogIndex(0);
-    return {
-      index: recorded > state.snapshotMark.index ? recorded : state.snapshotMark.index,
-      checkpoints: directory.checkpoints.list(),
-      corrupt: compacted.corruption,
-      transfers: this.#transferring.flatMap((one) => one.transfers()),
-    };
-  }
-
-  /** Returns the values from which the metrics of the log are computed. */
-  statistics(): LogStatistics {
-    const { compacted } = this.#context;
-    return { input: this.#retentionInput(), snapshots: this.snapshots(), compacted };
-  }
-
   unprocessed(): Unprocessed | undefined {
     return this.#watch.unprocessed();
-  }
-
-  #needLeader(): void {
-    if (this.#stopped || !this.#proposals.open) throw this.#context.leader.refusal();
   }
 
   #noteHeld({ awaited }: RetentionDecision): void {
@@ -586,10 +401,6 @@ export class LogMaintenance implements MaintenanceApi {
     if (state === "remote" || lastIndex <= compacted.upTo.index) return bytes - nonDataBytes;
     const measured = log.nonDataBytes(firstIndex);
     return measured === undefined ? undefined : bytes - measured;
-  }
-
-  #statusInput(): RetentionStatusInput {
-    return { ...this.#retentionInput(), plan: this.#cleaner.plan() };
   }
 }
 

@@ -53,8 +53,8 @@ describe("a Kafka group with a position in a topic that keeps unprocessed record
 
     expect(await settledStart(added)).toBe(0);
     await cluster.simulation.runFor(10_000);
-    const { maintenance } = await topic.replicaOf(added);
-    expect(maintenance.lastingHold).toContain("for unprocessed records");
+    const { maintenance, retention } = await topic.replicaOf(added);
+    expect(retention.lastingHold).toContain("for unprocessed records");
     expect(JSON.stringify(maintenance.retentionStatus(undefined, () => true))).toContain(
       String.raw`\"stopped\" reads other partitions of this topic, but has no position in this one`,
     );

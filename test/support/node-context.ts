@@ -6,6 +6,7 @@ import { NodeBudgets } from "../../src/runtime/budgets.ts";
 import { ClusterMembers } from "../../src/runtime/cluster-members.ts";
 import type { LogContext, NodeOptions } from "../../src/runtime/context.ts";
 import { Tracer } from "../../src/runtime/tracer.ts";
+import { EntryProgress } from "../../src/runtime/replica/entry-progress.ts";
 import { Leadership } from "../../src/runtime/replica/leadership.ts";
 import { DEFAULT_LOG_POLICY } from "../../src/runtime/log-context.ts";
 import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
@@ -92,6 +93,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const context = {
     ...node,
     replay: { isOver: true },
+    progress: new EntryProgress(node),
     core: { post, status: () => raft as RaftStatus },
     leader: new Leadership(node.members),
     validation: { marks, ...validation } as ReplicaContext["validation"],

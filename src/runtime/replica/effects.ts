@@ -118,31 +118,10 @@ export class Effects implements Sender {
         ? newFrames(effect.first, received)
         : this.#parts.proposals.stamp(effect, group);
 
-    if (effect.source !== "leader") this.#context.observeEntries?.(frames, this.#context.logRef);
-    if (this.#context.tracer.detailed) this.#traceAppended(frames);
-    this.#context.appendMoments?.appending(frames, effect.source !== "leader");
-
-    const last = frames.header(frames.count - 1);
-    const records = last.baseOffset + last.recordCount - frames.header(0).baseOffset;
-    this.#context.budgets.busyLogs.appended(this.#context.logRef, records);
-
+    this.#context.progress.appending(frames, effect.source !== "leader");
     this.#applier.appending(frames);
     this.#context.log.append(frames);
     if (effect.source === "proposals") this.#parts.queues.stamped(frames);
-  }
-
-  /**
-   * Traces one event for each run of entries with equal terms. That is enough to know the term of
-   * every entry in the log.
-   */
-  #traceAppended(frames: FrameBlock): void {
-    let first = frames.header(0).index;
-    for (let at = 0; at < frames.count; at++) {
-      const { index: last, term: ofTerm, chain, timestamp } = frames.header(at);
-      if (at + 1 < frames.count && frames.header(at + 1).term === ofTerm) continue;
-      this.#context.tracer.trace("entry.appended", { first, last, ofTerm, chain, timestamp });
-      first = LogIndex(last + 1);
-    }
   }
 
   /** The core names only a position. The frames come from the log's cache, or from the disk. */
@@ -196,7 +175,7 @@ export class Effects implements Sender {
       leaderCommit,
       readRound,
     };
-    const traced = this.#parts.proposals.traced.between(prev.index, run.last.index);
+    const traced = this.#context.progress.spans.between(prev.index, run.last.index);
     this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced }, run);
 
     const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
@@ -204,13 +183,8 @@ export class Effects implements Sender {
   }
 
   #commit({ index, term }: EffectOf<"commit">): void {
-    const { log, metrics, tracer } = this.#context;
-    tracer.detail("entry.committed", { index, ofTerm: term });
-    this.#context.appendMoments?.committed(index);
-    metrics.proposals.committed(index);
-
-    log.committed(index);
-    this.#parts.proposals.traced.committed(index);
+    this.#context.progress.committed(index, term);
+    this.#context.log.committed(index);
     this.#applier.commit(index, term);
   }
 
@@ -283,7 +257,7 @@ export class Effects implements Sender {
     tracer.trace("log.truncated", { from, lastIndex: log.tail.last.index });
     log.truncateSuffix(from);
     this.#applier.truncated(from);
-    this.#context.appendMoments?.truncated(from);
+    this.#context.progress.moments?.truncated(from);
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
   }
 

@@ -3,24 +3,22 @@ import type { EntryId } from "../../raft/index.ts";
 import type { CorruptEntry, LogListener, SegmentStatus } from "../../storage/types.ts";
 import type { LogContext } from "../context.ts";
 import type { Tracer } from "../tracer.ts";
-import { AppendMoments } from "./append-moments.ts";
+import { EntryProgress } from "./entry-progress.ts";
 import type { Replica } from "./replica.ts";
 
 /** Traces the events of the log at once, and passes them to the replica once it exists. */
 export class LogEvents implements LogListener {
   replica: Replica | undefined;
-  readonly appendMoments: AppendMoments | undefined;
+  readonly progress: EntryProgress;
   readonly #context: LogContext;
 
   constructor(context: LogContext) {
-    this.appendMoments = context.failpoint && new AppendMoments(context.failpoint);
+    this.progress = new EntryProgress(context);
     this.#context = context;
   }
 
   persisted(last: EntryId): void {
-    this.#context.tracer.detail("disk.synced", { index: last.index, ofTerm: last.term });
-    this.appendMoments?.synced(last.index);
-    this.replica?.proposals.traced.synced(last.index);
+    this.progress.synced(last);
     this.replica?.core.post({ type: "entriesPersisted", last });
     this.replica?.fitness.persisted(last.index);
   }

@@ -82,7 +82,7 @@ function createContext(
   { compacted, directory, log, remote, restored }: ReplicaStorage,
   validation: PeerValidation,
   config: RaftConfig,
-  { appendMoments }: LogEvents,
+  { progress }: LogEvents,
 ): ReplicaContext & { readonly core: CoreLoop } {
   const { state } = restored;
   const time = new LogTime(node, validation, () => [
@@ -110,7 +110,7 @@ function createContext(
     remote,
     state,
     replay: { isOver: false },
-    appendMoments,
+    progress,
     unrepaired: new UnrepairedCorruption({
       ...node,
       core: raft,

@@ -9,7 +9,7 @@ import type { StampInput } from "../../storage/types.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
-import type { AppendMoments } from "./append-moments.ts";
+import type { EntryProgress } from "./entry-progress.ts";
 import type { Expectation, AppendCallback } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
 import type { LogTime } from "./log-time.ts";
@@ -34,8 +34,7 @@ export interface ReplicaContext extends LogContext {
   readonly state: LogState;
   readonly replay: Replay;
   readonly unrepaired: UnrepairedCorruption;
-  /** Undefined unless a test has given the node a hook for failpoints. */
-  readonly appendMoments?: AppendMoments | undefined;
+  readonly progress: EntryProgress;
 }
 
 /**

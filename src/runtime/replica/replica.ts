@@ -392,7 +392,7 @@ export class Replica implements ReplicaApi {
     const leads = this.leader.role === "leader";
     if (led && !leads) {
       this.#context.metrics.peers.steppedDown();
-      this.#context.appendMoments?.steppedDown();
+      this.#context.progress.moments?.steppedDown();
       this.#context.transport.closeStreams();
       this.snapshotSender.abort();
       this.retention.steppedDown();
@@ -568,7 +568,7 @@ export class Replica implements ReplicaApi {
     this.#noteMembership(state.configuration);
 
     if (!keepSuffix) this.#applier.reset();
-    if (!keepSuffix) this.#context.appendMoments?.truncated(0);
+    if (!keepSuffix) this.#context.progress.moments?.truncated(0);
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
 
     this.compactedKeys.applied();

@@ -20,7 +20,6 @@ import type { KeyIndexes } from "./committed-keys.ts";
 import { LogInitializer } from "./log-initializer.ts";
 import { ProducerFences } from "./producer-fences.ts";
 import { checkReadable, membersEntry, newEntry, ownEntry, settleOf } from "./proposed-entries.ts";
-import { TracedEntries } from "./traced-entries.ts";
 
 /** A group is full at this size. Its frames stay in memory until none of them is needed. */
 const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;
@@ -62,7 +61,6 @@ export type MaintenanceEntry = Exclude<Control, { control: "settings" }> | "noop
  * has settings. By then, all entries of earlier leaders are committed.
  */
 export class ProposalQueue {
-  readonly traced = new TracedEntries();
   readonly #context: ReplicaContext;
   readonly #queue = new AppendQueue(MAX_UNCOMMITTED_BYTES);
   readonly #fences = new ProducerFences();
@@ -236,7 +234,7 @@ export class ProposalQueue {
       const { index, baseOffset, timestamp } = frames.header(at);
       onStamp?.(timestamp);
       this.#queue.stamped(settle, index, baseOffset);
-      if (span !== undefined) this.traced.add(index, span);
+      if (span !== undefined) this.#context.progress.spans.add(index, span);
     }
 
     return frames;
@@ -416,7 +414,7 @@ export class ProposalQueue {
     this.#context.metrics.proposals.lost(this.#queue.waiting);
     this.#context.metrics.proposals.failed(this.#queue.gathered, failed.code);
     this.#queue.abandon(unknown, failed);
-    this.traced.clear();
+    this.#context.progress.spans.clear();
   }
 
   #tryOpen(): void {

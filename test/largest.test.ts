@@ -7,13 +7,16 @@ import { FIRST_NAMED_ID } from "../src/common/frame.ts";
 import * as limits from "../src/common/limits.ts";
 import { NODE_LIMITS } from "../src/common/node-limits.ts";
 import { objectName } from "../src/common/remote-segment.ts";
-import { afterCrash } from "../src/runtime/replica/queues/attempts.ts";
+import { afterCrash } from "../src/runtime/replica/features/queues/attempts.ts";
 import {
   MIN_RUNNING_JOBS,
   RUNNING_JOB_BYTES,
   stateRoom,
-} from "../src/runtime/replica/queues/job-budget.ts";
-import { bytesOf, OUTCOME_OVERHEAD_BYTES } from "../src/runtime/replica/queues/joined-worker.ts";
+} from "../src/runtime/replica/features/queues/job-budget.ts";
+import {
+  bytesOf,
+  OUTCOME_OVERHEAD_BYTES,
+} from "../src/runtime/replica/features/queues/joined-worker.ts";
 import { type Control, decodeControl, encodeControl } from "../src/statemachine/control.ts";
 import { MAX_NAME_BYTES, MAX_NAMES } from "../src/statemachine/cursors.ts";
 import { JOB_ROW_BYTES, OpenJobs } from "../src/statemachine/open-jobs.ts";

@@ -40,10 +40,12 @@ function expectOne(faults: readonly Fault[], sentence: string): void {
 describe("imports", () => {
   it("follow the table of layers", () => expectNone(layerFaults(src)));
 
-  it.each(["folders", "files", "the subfolders of the replica"] as const)(
-    "make no cycle between %s",
-    (parts) => expectNone(importCycles(src, parts)),
-  );
+  it.each([
+    "folders",
+    "files",
+    "the subfolders of the replica",
+    "the features of the replica",
+  ] as const)("make no cycle between %s", (parts) => expectNone(importCycles(src, parts)));
 
   it("are caught when the core imports storage", () => {
     const planted = file("src/raft/raft.ts", "", 'import { Wal } from "../storage/wal.ts";');
@@ -113,14 +115,17 @@ describe("imports", () => {
     expectOne(importCycles(within, "files"), `src/raft/a.ts:1 import cycle ${files}`);
   });
 
-  it("are caught when two subfolders of the replica import each other", () => {
-    const [holds, queues] = ["src/runtime/replica/holds", "src/runtime/replica/queues"];
+  it("are caught when two features of the replica import each other", () => {
+    const [holds, queues] = [
+      "src/runtime/replica/features/holds",
+      "src/runtime/replica/features/queues",
+    ];
     const planted = [
       file(`${holds}/a.ts`, 'import { b } from "../queues/b.ts";'),
       file(`${queues}/c.ts`, 'import type { D } from "../holds/d.ts";'),
     ];
     expectOne(
-      importCycles(planted, "the subfolders of the replica"),
+      importCycles(planted, "the features of the replica"),
       `${holds}:1 import cycle ${holds} -> ${queues} -> ${holds}`,
     );
   });

@@ -12,7 +12,10 @@ import { LOG_FORMATS, type LogFormat, openNodeLogger, quietLogger } from "../ser
 import { runNode } from "../server/node-process.ts";
 import { openFileLimit } from "../server/process-metrics.ts";
 import { CONFIG_KEYS } from "../runtime/config/keys.ts";
-import { type EmbeddedState, settingsRefusal } from "../runtime/replica/embedded-state.ts";
+import {
+  type EmbeddedState,
+  settingsRefusal,
+} from "../runtime/replica/features/state-machine/embedded-state.ts";
 import { DIVERGENCE_FILE, NO_STATE_FILE, STATE_MARK_FILE } from "../storage/disk/layout.ts";
 import { MarkFile } from "../storage/disk/mark-file.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";

@@ -6,7 +6,7 @@ import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";
 import { leaderIn, type LogApi, type NodeApi } from "../runtime/node-api.ts";
-import { refuseDuringUpgrade } from "../runtime/replica/features.ts";
+import { refuseDuringUpgrade } from "../runtime/replica/cluster-versions.ts";
 import { changeTopicSettings, checkTopicSettings, requestOf } from "../service/settings.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import {

@@ -13,17 +13,17 @@ import type { FileSystem } from "../storage/disk/file-system.ts";
 import type { PayloadCipher } from "../storage/encryption/payload-cipher.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { LogTransport, PeerTransport } from "../transport/peer-transport.ts";
-import type { BudgetOptions, NodeBudgets } from "./budgets.ts";
+import type { BudgetOptions, NodeBudgets } from "./budgets/budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
-import type { NodeMetrics } from "./metrics/metrics.ts";
-import type { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
-import type { SlowLinkDetector } from "./peers/slow-link-detector.ts";
-import type { Problem } from "./problems.ts";
-import type { EmbeddedState } from "./replica/embedded-state.ts";
-import type { SiblingLog } from "./replica/holds/consumers.ts";
-import type { Timeouts, TimeoutsContext } from "./replica/timeouts.ts";
-import type { SharedTick } from "./shared-tick.ts";
-import type { Tracer } from "./tracer.ts";
+import type { NodeMetrics } from "./observers/metrics/metrics.ts";
+import type { RuntimeMetrics } from "./observers/metrics/runtime-metrics.ts";
+import type { SlowLinkDetector } from "./guards/slow-link-detector.ts";
+import type { Problem } from "./observers/problems.ts";
+import type { EmbeddedState } from "./replica/features/state-machine/embedded-state.ts";
+import type { SiblingLog } from "./replica/features/holds/consumers.ts";
+import type { Timeouts, TimeoutsContext } from "./replica/features/named-logs/timeouts.ts";
+import type { SharedTick } from "./budgets/shared-tick.ts";
+import type { Tracer } from "./observers/tracer.ts";
 
 /** The options of one node; `config.ts` reads them from file, environment and flags. */
 export interface NodeOptions extends BudgetOptions {

@@ -17,21 +17,21 @@ import { RESCUE_ALONE } from "../storage/disk/corruption.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
 import type { ReadRange } from "../wire/answers/group-position.ts";
 import { visibleError } from "../wire/call-network.ts";
-import type { NodeBudgets } from "./budgets.ts";
+import type { NodeBudgets } from "./budgets/budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
-import { type LazyFamily, mapLazily, type NodeMetrics } from "./metrics/metrics.ts";
-import type { MessageRecorder } from "./message-recorder.ts";
+import { type LazyFamily, mapLazily, type NodeMetrics } from "./observers/metrics/metrics.ts";
+import type { MessageRecorder } from "./observers/message-recorder.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
-import { addProblemGauge, type Problem } from "./problems.ts";
-import { addClosedGauge, addReplicaGauges, addStatusGauges } from "./replica/gauges.ts";
-import { addQueueGauges } from "./replica/queue-gauges.ts";
+import { addProblemGauge, type Problem } from "./observers/problems.ts";
+import { addClosedGauge, addReplicaGauges, addStatusGauges } from "./replica/observers/gauges.ts";
+import { addQueueGauges } from "./replica/features/queues/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
-import { addLogGauges } from "./replica/maintenance/log-statistics.ts";
+import { addLogGauges } from "./replica/observers/log-statistics.ts";
 import { type MembersCheck, openReplica } from "./replica/open-replica.ts";
 import type { Replica } from "./replica/replica.ts";
-import { UnexpectedErrors } from "./unexpected-errors.ts";
+import { UnexpectedErrors } from "./guards/unexpected-errors.ts";
 
 /** The services that a node provides to each of its logs. */
 export interface LogHost {

@@ -11,11 +11,11 @@ import { LOGS_DIRECTORY } from "../storage/disk/layout.ts";
 import { batchCodec } from "../wire/records/record-batch.ts";
 import { ClusterMembers } from "./cluster-members.ts";
 import type { LogPolicy, LogContext, NodeOptions, NodePorts } from "./context.ts";
-import type { NodeMetrics } from "./metrics/metrics.ts";
-import { RuntimeMetrics } from "./metrics/runtime-metrics.ts";
-import { immediateTimeouts, StaggeredTimeouts } from "./replica/timeouts.ts";
-import type { SharedTick } from "./shared-tick.ts";
-import { RECORDED_EVENTS, Tracer } from "./tracer.ts";
+import type { NodeMetrics } from "./observers/metrics/metrics.ts";
+import { RuntimeMetrics } from "./observers/metrics/runtime-metrics.ts";
+import { immediateTimeouts, StaggeredTimeouts } from "./replica/features/named-logs/timeouts.ts";
+import type { SharedTick } from "./budgets/shared-tick.ts";
+import { RECORDED_EVENTS, Tracer } from "./observers/tracer.ts";
 
 /** The parts of a context that each log has in addition to the ports of its node. */
 export interface LogParts

@@ -5,10 +5,10 @@ import type { Pace } from "../common/pace.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { SegmentStatus } from "../storage/types.ts";
-import type { MessageRecorder } from "./message-recorder.ts";
-import type { LogMetrics, MetricFamily, NodeMetrics } from "./metrics/metrics.ts";
-import type { ProcessorLoad } from "./event-loop-monitor.ts";
-import type { Problem } from "./problems.ts";
+import type { MessageRecorder } from "./observers/message-recorder.ts";
+import type { LogMetrics, MetricFamily, NodeMetrics } from "./observers/metrics/metrics.ts";
+import type { ProcessorLoad } from "./guards/event-loop-monitor.ts";
+import type { Problem } from "./observers/problems.ts";
 import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
 
 /** The status of a node and of one of its logs. */

@@ -13,34 +13,34 @@ import type { LogOptions } from "../storage/log-directory.ts";
 import { NamedDirectories } from "../storage/named-directories.ts";
 import type { PeerHandler } from "../transport/peer-transport.ts";
 import { replaceOldCopy } from "../wire/answers/superseded.ts";
-import { NodeBudgets } from "./budgets.ts";
+import { NodeBudgets } from "./budgets/budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
-import { DiskSpaceMonitor } from "./disk-space-monitor.ts";
+import { DiskSpaceMonitor } from "./guards/disk-space-monitor.ts";
 import { LocalLog, type LogHost } from "./local-log.ts";
 import { asFatal } from "./log-context.ts";
-import { CatalogueChanges } from "./logs/catalogue-changes.ts";
-import { type ClosedLog, canBecomeNonVoter } from "./logs/closed-log.ts";
-import { LogMembers } from "./logs/log-members.ts";
-import { NamedLogs } from "./logs/named-logs.ts";
-import { RemoteEraser } from "./logs/remote-eraser.ts";
-import { answerWantedTopic } from "./logs/wanted-topics.ts";
+import { CatalogueChanges } from "./features/named-logs/catalogue-changes.ts";
+import { type ClosedLog, canBecomeNonVoter } from "./features/named-logs/closed-log.ts";
+import { LogMembers } from "./features/named-logs/log-members.ts";
+import { NamedLogs } from "./features/named-logs/named-logs.ts";
+import { RemoteEraser } from "./features/named-logs/remote-eraser.ts";
+import { answerWantedTopic } from "./features/named-logs/wanted-topics.ts";
 import {
   type LogMetrics,
   MergedMetrics,
   type MetricFamily,
   NodeMetrics,
   wholeFamily,
-} from "./metrics/metrics.ts";
-import { addNodeGauges, addReadinessGauges } from "./metrics/node-gauges.ts";
+} from "./observers/metrics/metrics.ts";
+import { addNodeGauges, addReadinessGauges } from "./observers/metrics/node-gauges.ts";
 import type { CatalogueApi, NodeApi, LogApi } from "./node-api.ts";
 import { ClusterBootstrap } from "./peers/cluster-bootstrap.ts";
-import { CopyDetector } from "./peers/copy-detector.ts";
-import { OldCopyDetector } from "./peers/old-copy.ts";
-import { isEventLoopBusy } from "./peers/peer-delays.ts";
-import { type Problem, problemsOf } from "./problems.ts";
+import { CopyDetector } from "./guards/copy-detector.ts";
+import { OldCopyDetector } from "./guards/old-copy.ts";
+import { isEventLoopBusy } from "./guards/peer-delays.ts";
+import { type Problem, problemsOf } from "./observers/problems.ts";
 import type { Leadership } from "./replica/leadership.ts";
-import type { ProcessorLoad } from "./event-loop-monitor.ts";
-import { whyNotReady } from "./readiness.ts";
+import type { ProcessorLoad } from "./guards/event-loop-monitor.ts";
+import { whyNotReady } from "./observers/readiness.ts";
 import type { Replica } from "./replica/replica.ts";
 
 /** The interval at which a waiting node repeats why it is waiting. */

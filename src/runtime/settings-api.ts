@@ -7,4 +7,4 @@ export {
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../statemachine/settings.ts";
-export { kafkaTopicChanges } from "./replica/features.ts";
+export { kafkaTopicChanges } from "./replica/cluster-versions.ts";

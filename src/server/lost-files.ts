@@ -1,6 +1,6 @@
 import type { Cancel } from "../common/ports.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
-import { type Problem, problemsOf } from "../runtime/problems.ts";
+import { type Problem, problemsOf } from "../runtime/observers/problems.ts";
 import { BareFileSystem } from "../storage/node-file-system.ts";
 import { FileWatch } from "../storage/node-file-watch.ts";
 import type { HeldFolder } from "../storage/node-held-folder.ts";

@@ -6,13 +6,16 @@ import {
   systemRandom,
   systemScheduler,
 } from "../common/system-ports.ts";
-import { MAX_OVERTAKING_JOBS } from "../runtime/cleaning-queue.ts";
+import { MAX_OVERTAKING_JOBS } from "../runtime/budgets/cleaning-queue.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import { readEncryptionKeys } from "../runtime/config/encryption-keys.ts";
 import type { NodePorts } from "../runtime/context.ts";
-import { addEmbeddedGauges, type EmbeddedState } from "../runtime/replica/embedded-state.ts";
-import { NodeMetrics } from "../runtime/metrics/metrics.ts";
-import { measuredFileSystem } from "../runtime/metrics/measured-file-system.ts";
+import {
+  addEmbeddedGauges,
+  type EmbeddedState,
+} from "../runtime/replica/features/state-machine/embedded-state.ts";
+import { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
+import { measuredFileSystem } from "../runtime/observers/metrics/measured-file-system.ts";
 import { LogNode } from "../runtime/node.ts";
 import { SystemCompactionWorkers } from "./system-compaction-workers.ts";
 import { addDiskSize, addSystemMetrics } from "./system-metrics.ts";

@@ -1,7 +1,7 @@
 import type { Scheduler } from "../common/ports.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
-import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
-import { addPortMetrics, type CountedPort } from "../runtime/metrics/port-metrics.ts";
+import type { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
+import { addPortMetrics, type CountedPort } from "../runtime/observers/metrics/port-metrics.ts";
 import type { LogNode } from "../runtime/node.ts";
 import { createHandlers, type Service } from "../service/create-handlers.ts";
 import type { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";

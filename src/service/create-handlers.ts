@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
-import { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { CallNetwork } from "../wire/call-network.ts";
 import type { GrpcPort } from "../wire/grpc/grpc-port.ts";

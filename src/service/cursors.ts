@@ -7,8 +7,8 @@ import type {
   CursorOpened,
   CursorStatus,
   GroupPlace,
-} from "../runtime/replica/cursors/cursors-api.ts";
-import type { KafkaGroupsApi } from "../runtime/replica/cursors/kafka-groups-api.ts";
+} from "../runtime/replica/features/cursors/cursors-api.ts";
+import type { KafkaGroupsApi } from "../runtime/replica/features/cursors/kafka-groups-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {

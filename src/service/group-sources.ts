@@ -4,7 +4,7 @@ import { deletedSource } from "../common/log-errors.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import { ALL_RIGHTS, grants, type RightKind } from "../runtime/config/rights.ts";
 import type { NodeApi, LogApi } from "../runtime/node-api.ts";
-import type { CursorStatus } from "../runtime/replica/cursors/cursors-api.ts";
+import type { CursorStatus } from "../runtime/replica/features/cursors/cursors-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
 import type { ServerCall } from "../wire/call-network.ts";
 import type { WireGroupSource } from "../wire/messages/log-messages.ts";

@@ -2,9 +2,9 @@ import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
-import type { NodeMetrics } from "../runtime/metrics/metrics.ts";
+import type { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
-import { KeyReads } from "../runtime/replica/key-index/read-newest.ts";
+import { KeyReads } from "../runtime/replica/features/key-index/read-newest.ts";
 import {
   accept,
   type CallNetwork,

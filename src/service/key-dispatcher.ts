@@ -5,7 +5,7 @@ import { LogError } from "../common/errors.ts";
 import { type Frame, payloadOf } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
-import { keyName } from "../runtime/replica/reads/ordered-keys.ts";
+import { keyName } from "../runtime/replica/features/compaction/ordered-keys.ts";
 import type { ReadApi } from "../runtime/replica/reads/read-api.ts";
 import { bytesOfRun } from "../runtime/replica/reads/record-source.ts";
 import type { TailRequest } from "../wire/messages/log-messages.ts";

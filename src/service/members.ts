@@ -12,7 +12,7 @@ import {
   withoutMember,
 } from "../common/membership.ts";
 import { InvalidValue, isReachable, parseAddress, parseName } from "../runtime/config/quantity.ts";
-import { chosenLeaders } from "../runtime/logs/preferred-leaders.ts";
+import { chosenLeaders } from "../runtime/features/named-logs/preferred-leaders.ts";
 import type { MembersApi } from "../runtime/replica/members/members-api.ts";
 import type {
   ChangeMemberRequest,

@@ -4,7 +4,7 @@ import {
   mapLazily,
   MergedMetrics,
   type MetricSample,
-} from "../runtime/metrics/metrics.ts";
+} from "../runtime/observers/metrics/metrics.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { measureForMetrics } from "./group-lags.ts";
 

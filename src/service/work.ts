@@ -1,12 +1,12 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
-import { bytesOf } from "../runtime/replica/queues/job-records.ts";
+import { bytesOf } from "../runtime/replica/features/queues/job-records.ts";
 import type {
   ReportedOutcome,
   WorkerSession,
   WorkerStream,
-} from "../runtime/replica/queues/queues-api.ts";
+} from "../runtime/replica/features/queues/queues-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   Job,

@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { CHECKS } from "../../src/cli/health/checks.ts";
 import { TRACE_EVENT_NAMES } from "../../src/common/trace.ts";
-import { PROBLEM_KINDS, type ProblemKind } from "../../src/runtime/problems.ts";
+import { PROBLEM_KINDS, type ProblemKind } from "../../src/runtime/observers/problems.ts";
 import { FAULT_KINDS } from "../../src/sim/faults/mixes.ts";
 
 /**

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../src/common/system-ports.ts";
 import { open, type OpenOptions } from "../../src/embedding/open.ts";
 import type { Client, Log } from "../../src/index.ts";
-import { CompactedKeys } from "../../src/runtime/replica/reads/compacted-keys.ts";
+import { CompactedKeys } from "../../src/runtime/replica/features/compaction/compacted-keys.ts";
 import { Replica } from "../../src/runtime/replica/replica.ts";
 import { SystemCompactionWorkers } from "../../src/server/system-compaction-workers.ts";
 

@@ -10,7 +10,7 @@ import { open } from "../../src/embedding/open.ts";
 import { connect, type Log } from "../../src/index.ts";
 import { LocalLog } from "../../src/runtime/local-log.ts";
 import { LogNode } from "../../src/runtime/node.ts";
-import { LogMaintenance } from "../../src/runtime/replica/maintenance/log-maintenance.ts";
+import { LogMaintenance } from "../../src/runtime/replica/truncation/log-maintenance.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
 import { NodeJournal } from "../../src/storage/journal/node-journal.ts";
 import { LostFiles } from "../../src/server/lost-files.ts";

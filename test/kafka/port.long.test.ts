@@ -17,7 +17,7 @@ import {
   SASL_HANDSHAKE,
 } from "../../src/kafka/protocol/connect.ts";
 import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
-import { CatalogueChanges } from "../../src/runtime/logs/catalogue-changes.ts";
+import { CatalogueChanges } from "../../src/runtime/features/named-logs/catalogue-changes.ts";
 import { loadConfig } from "../../src/server/node-config.ts";
 import { quietLogger } from "../../src/server/node-logger.ts";
 import { runNode } from "../../src/server/node-process.ts";

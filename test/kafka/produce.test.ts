@@ -7,7 +7,7 @@ import {
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { API_VERSIONS } from "../../src/kafka/protocol/connect.ts";
 import { INIT_PRODUCER_ID, PRODUCE } from "../../src/kafka/protocol/data.ts";
-import { replacedKafkaProducer } from "../../src/runtime/replica/cursors/cursors.ts";
+import { replacedKafkaProducer } from "../../src/runtime/replica/features/cursors/cursors.ts";
 import { batchOf, fetchFrom, KafkaCluster, produce, produceRequest } from "./kafka-cluster.ts";
 
 const from = (sequence: number, epoch = 0, id = 7) => ({ id, epoch, sequence });

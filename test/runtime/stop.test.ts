@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { LogNode } from "../../src/runtime/node.ts";
-import { LogsCluster } from "./logs/logs-cluster.ts";
+import { LogsCluster } from "./features/named-logs/logs-cluster.ts";
 
 /** Starts three nodes whose election timeout is far longer than a stop may take. */
 async function started() {

@@ -5,7 +5,7 @@ import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { RequestOf, UnaryName } from "../../src/wire/call-network.ts";
 import { lagText, positionOf } from "../../src/wire/answers/group-position.ts";
 import { confirmUnlisted } from "../../src/wire/answers/unlisted-node.ts";
-import { LogsCluster } from "../runtime/logs/logs-cluster.ts";
+import { LogsCluster } from "../runtime/features/named-logs/logs-cluster.ts";
 
 const LOCAL = "CONSISTENCY_LOCAL";
 const LINEARIZABLE = "CONSISTENCY_LINEARIZABLE";

@@ -1,9 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
 import { FatalError, LogError } from "../../src/common/errors.ts";
 import { DEFAULT_LOG } from "../../src/common/log-id.ts";
-import { NodeMetrics } from "../../src/runtime/metrics/metrics.ts";
+import { NodeMetrics } from "../../src/runtime/observers/metrics/metrics.ts";
 import type { LogApi } from "../../src/runtime/node-api.ts";
-import { UnexpectedErrors } from "../../src/runtime/unexpected-errors.ts";
+import { UnexpectedErrors } from "../../src/runtime/guards/unexpected-errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { batchOf, fetchFrom, KafkaCluster, produce } from "../kafka/kafka-cluster.ts";
 import { testContext } from "../support/node-context.ts";

@@ -11,9 +11,9 @@ import {
   type LogMetrics,
   type MetricFamily,
   NodeMetrics,
-} from "../../src/runtime/metrics/metrics.ts";
+} from "../../src/runtime/observers/metrics/metrics.ts";
 import type { LogApi, NodeApi, NodeStatus } from "../../src/runtime/node-api.ts";
-import { Tracer } from "../../src/runtime/tracer.ts";
+import { Tracer } from "../../src/runtime/observers/tracer.ts";
 import { ProducerFences } from "../../src/runtime/replica/appends/producer-fences.ts";
 import type {
   AppendAck,

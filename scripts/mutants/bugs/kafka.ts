@@ -59,7 +59,7 @@ export const KAFKA_BUGS: readonly Mutant[] = [
     breaks: "A group goes back to an earlier commit.",
     edits: [
       {
-        file: "runtime/replica/cursors/kafka-groups.ts",
+        file: "runtime/replica/features/cursors/kafka-groups.ts",
         find: "await this.#proposals.changeCursors(() => []);\n    return cursorsOf(",
         replace: "return cursorsOf(",
       },

@@ -327,7 +327,7 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "A follower needs a snapshot that no node has, or a start finds no state.",
     edits: [
       {
-        file: "runtime/replica/maintenance/cleaner.ts",
+        file: "runtime/replica/truncation/cleaner.ts",
         find: `    await this.#saveCheckpoint(last);
     if (this.#stopped) return;
     const term`,

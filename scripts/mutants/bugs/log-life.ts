@@ -243,12 +243,12 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A part of the log is nowhere when the leader fails during an upload.",
     edits: [
       {
-        file: "runtime/replica/maintenance/retention.ts",
+        file: "runtime/replica/truncation/retention.ts",
         find: "const uploadedTo = remote.at(-1)?.lastIndex ?? 0;",
         replace: "const uploadedTo = remote.length + Number.POSITIVE_INFINITY;",
       },
       {
-        file: "runtime/replica/maintenance/deletion-plan.ts",
+        file: "runtime/replica/truncation/deletion-plan.ts",
         find: "segment.lastIndex <= (compacted?.index ?? 0)",
         replace: "segment.lastIndex <= (compacted?.index || Infinity)",
       },
@@ -263,7 +263,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "The leader is replaced, its trim is lost, and with it records that the log still has.",
     edits: [
       {
-        file: "runtime/replica/maintenance/log-maintenance.ts",
+        file: "runtime/replica/truncation/log-maintenance.ts",
         find: "    this.#isProposing = true;\n",
         replace: `    this.#isProposing = true;
     const { remote, state } = this.#context;
@@ -300,7 +300,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A client reads the old value of a key after the new one was acknowledged.",
     edits: [
       {
-        file: "runtime/replica/key-index/read-newest.ts",
+        file: "runtime/replica/features/key-index/read-newest.ts",
         find: "await compactedKeys.reached(end, options);",
         replace: "void end;",
       },

@@ -52,7 +52,7 @@ export const LOG_BUGS: readonly Mutant[] = [
     breaks: "The nodes of a log count different majorities, and may elect two leaders.",
     edits: [
       {
-        file: "runtime/logs/named-logs.ts",
+        file: "runtime/features/named-logs/named-logs.ts",
         find: "    return initialIdentityOf(log, clusterId);\n",
         replace: `    const { context, recoveredReplica: replica } = this.#defaultLog;
     const voters = context.members.voters.map((nodeId) => {

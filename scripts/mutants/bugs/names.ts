@@ -58,7 +58,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "Two members are active, and each moves the position of the other.",
     edits: [
       {
-        file: "runtime/replica/cursors/cursor-names.ts",
+        file: "runtime/replica/features/cursors/cursor-names.ts",
         find: "  const epoch = lastEpoch + 1;",
         replace: "  const epoch = known?.epoch ?? lastEpoch + 1;",
       },
@@ -73,7 +73,7 @@ export const NAME_BUGS: readonly Mutant[] = [
     breaks: "The group goes back, and processes records twice.",
     edits: [
       {
-        file: "runtime/replica/cursors/cursors.ts",
+        file: "runtime/replica/features/cursors/cursors.ts",
         find: "      if (name?.epoch !== epoch) throw replaced();",
         replace: "      if (name === undefined) throw replaced();",
       },

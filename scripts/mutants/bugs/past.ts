@@ -44,7 +44,7 @@ export const PAST_BUGS: readonly Mutant[] = [
     breaks: "It acknowledges appends beside its cluster.",
     edits: [
       {
-        file: "runtime/peers/old-copy.ts",
+        file: "runtime/guards/old-copy.ts",
         find: "configuration.index < committedConfiguration;",
         replace: "configuration.index < 0;",
       },

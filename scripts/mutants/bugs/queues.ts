@@ -1,6 +1,6 @@
 import type { Mutant } from "../mutant.ts";
 
-const QUEUES = "runtime/replica/queues";
+const QUEUES = "runtime/replica/features/queues";
 const simulation = { faults: "queues" };
 
 /** What goes wrong when a leader deals jobs to workers. */

@@ -26,7 +26,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "New records are encrypted with a key that was replaced.",
     edits: [
       {
-        file: "runtime/logs/named-logs.ts",
+        file: "runtime/features/named-logs/named-logs.ts",
         find: "if (replica?.replay.isOver !== true) return [];",
         replace: "if (replica === undefined) return [];",
       },
@@ -40,7 +40,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "A compaction uses a policy or a key that no longer applies.",
     edits: [
       {
-        file: "runtime/replica/maintenance/cleaner.ts",
+        file: "runtime/replica/truncation/cleaner.ts",
         find: "if (replay.isOver || budgets.lowDisk.isLow) await this.#compactor.compact();",
         replace: "await this.#compactor.compact();",
       },
@@ -90,7 +90,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "An operator removes the key of the compacted files.",
     edits: [
       {
-        file: "runtime/replica/maintenance/maintenance-commands.ts",
+        file: "runtime/replica/truncation/maintenance-commands.ts",
         find: "if (compacted.manifest === undefined)",
         replace: "if (compacted === undefined)",
       },
@@ -146,17 +146,17 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "A node deletes the last copy of a log that nobody has deleted.",
     edits: [
       {
-        file: "runtime/logs/named-logs.ts",
+        file: "runtime/features/named-logs/named-logs.ts",
         find: " && !isDisplaced(catalogue, id));",
         replace: ");",
       },
       {
-        file: "runtime/logs/named-logs.ts",
+        file: "runtime/features/named-logs/named-logs.ts",
         find: "if (this.#isDisplaced(id)) return false;",
         replace: "",
       },
     ],
-    test: "test/runtime/replica/conflict.long.test.ts",
+    test: "test/runtime/replica/guards/conflict.long.test.ts",
   },
   {
     name: "rescue-keeps-known-commit",
@@ -165,11 +165,11 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "The rescue of the only survivor fails.",
     edits: [
       {
-        file: "runtime/rescue/renew-log.ts",
+        file: "runtime/offline/rescue/renew-log.ts",
         find: "  if (cutAt !== undefined) await giveUpCommit(opened, cutAt.index);\n",
         replace: "",
       },
     ],
-    test: "test/runtime/rescue/rescue.long.test.ts",
+    test: "test/runtime/offline/rescue/rescue.long.test.ts",
   },
 ];

@@ -4,9 +4,13 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import { historiesOf, SEPARATE_HISTORIES, whyNoNewest } from "../../runtime/restore/histories.ts";
-import { planPruning, pruneBackups } from "../../runtime/restore/prune-backups.ts";
-import { faultsOf } from "../../runtime/restore/verify-backup.ts";
+import {
+  historiesOf,
+  SEPARATE_HISTORIES,
+  whyNoNewest,
+} from "../../runtime/offline/restore/histories.ts";
+import { planPruning, pruneBackups } from "../../runtime/offline/restore/prune-backups.ts";
+import { faultsOf } from "../../runtime/offline/restore/verify-backup.ts";
 import {
   type Backup,
   type BackupLog,

@@ -1,7 +1,7 @@
 import type { LogSettings } from "../../client/index.ts";
 import { type LogIndex, LogIndex as Index, type Offset } from "../../common/brand.ts";
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
-import { bytesOf, decideRetention } from "../../runtime/replica/maintenance/retention.ts";
+import { bytesOf, decideRetention } from "../../runtime/replica/truncation/retention.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";

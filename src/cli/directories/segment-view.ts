@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { parsePath } from "../../runtime/config/quantity.ts";
-import { keysOf } from "../../runtime/replica/encryption.ts";
+import { keysOf } from "../../runtime/replica/features/encryption/encryption.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";

@@ -3,7 +3,7 @@ import { joinNames } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
-import { MAX_LAG_ENTRIES } from "../../runtime/readiness.ts";
+import { MAX_LAG_ENTRIES } from "../../runtime/observers/readiness.ts";
 import { isSuperseded, replaceOldCopy } from "../../wire/answers/superseded.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";

@@ -2,7 +2,7 @@ import { joinNames } from "../../common/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
-import type { MetricSample } from "../../runtime/metrics/metrics.ts";
+import type { MetricSample } from "../../runtime/observers/metrics/metrics.ts";
 import { lacksInodes } from "../../storage/disk/reserve.ts";
 import { formatCount } from "../output/numbers.ts";
 import { critical, type Finding, warning } from "./finding.ts";

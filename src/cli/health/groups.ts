@@ -4,7 +4,7 @@ import { logSuffix } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { printable } from "../../common/printable.ts";
 import { topicOf } from "../../common/topics.ts";
-import type { MetricSample } from "../../runtime/metrics/metrics.ts";
+import type { MetricSample } from "../../runtime/observers/metrics/metrics.ts";
 import { pluralize } from "../output/numbers.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
 import {

@@ -5,7 +5,7 @@ import type {
   KafkaMember,
   KafkaMemberships,
   Roster,
-} from "../../runtime/replica/cursors/kafka-groups-api.ts";
+} from "../../runtime/replica/features/cursors/kafka-groups-api.ts";
 import type { ServiceContext } from "../../service/context.ts";
 import { KafkaError } from "../errors.ts";
 import { Coordinator } from "./coordinator.ts";

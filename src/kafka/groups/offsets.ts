@@ -5,7 +5,7 @@ import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { partitionName, partitionOf } from "../../common/partition-name.ts";
 import { grants, type RightKind } from "../../runtime/config/rights.ts";
-import type { CommitRefusal } from "../../runtime/replica/cursors/kafka-groups-api.ts";
+import type { CommitRefusal } from "../../runtime/replica/features/cursors/kafka-groups-api.ts";
 import type { Handler, KafkaCall, KafkaContext } from "../context.ts";
 import { KafkaError } from "../errors.ts";
 import { type ByTopic, mapPartitions } from "../partitions.ts";

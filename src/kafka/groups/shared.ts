@@ -2,7 +2,7 @@
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { messageOf } from "../../common/realms.ts";
 import { grants, type RightKind } from "../../runtime/config/rights.ts";
-import { isGroupName } from "../../runtime/replica/cursors/kafka-groups-api.ts";
+import { isGroupName } from "../../runtime/replica/features/cursors/kafka-groups-api.ts";
 import { isOwnError } from "../../wire/call-network.ts";
 import type { KafkaCall, KafkaContext } from "../context.ts";
 import { type KafkaCode, kafkaCodeOf, KafkaError } from "../errors.ts";

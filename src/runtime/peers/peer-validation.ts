@@ -8,7 +8,7 @@ import type { Handshake, PeerIdentity, MembershipStatus } from "../../transport/
 import type { LogContext } from "../context.ts";
 import { DiskMarks, type MarkEvents } from "./disk-marks.ts";
 import { Handshakes } from "./handshakes.ts";
-import { SlowLinkDetector } from "./slow-link-detector.ts";
+import { SlowLinkDetector } from "../guards/slow-link-detector.ts";
 import { versionRefusal } from "./peer-versions.ts";
 
 const BOOT_ID_BYTES = 8;

@@ -1,7 +1,7 @@
 import type { Effect, Proposal, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogContext, StepObserver } from "../context.ts";
 import type { Core, EventPayload } from "./replica-context.ts";
-import type { Rest } from "./rest.ts";
+import type { Rest } from "./features/named-logs/rest.ts";
 
 type RunEffect = (effect: Effect, payload: EventPayload) => void;
 

@@ -1,6 +1,6 @@
 import type { Cancel } from "../../common/ports.ts";
 import type { LogContext } from "../context.ts";
-import type { SharedTick } from "../shared-tick.ts";
+import type { SharedTick } from "../budgets/shared-tick.ts";
 
 /**
  * Runs the core's single deadline on a real timer. The deadline moves with almost every message. If

@@ -6,20 +6,20 @@ import { membersOf } from "../../common/membership.ts";
 import type { Effect } from "../../raft/index.ts";
 import type { FrameRun } from "../../storage/types.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
-import type { Sender } from "../inflight-windows.ts";
-import { memberFacts } from "../tracer.ts";
+import type { Sender } from "../budgets/inflight-windows.ts";
+import { memberFacts } from "../observers/tracer.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
 import type { Applier } from "./applier.ts";
-import { conflictOf } from "./conflict.ts";
+import { conflictOf } from "./guards/conflict.ts";
 import { Deadline } from "./deadline.ts";
 import type { LeadershipTransfer } from "./members/transfer.ts";
 import type { PeerMessages } from "./peer-messages.ts";
-import type { Queues } from "./queues/queues.ts";
+import type { Queues } from "./features/queues/queues.ts";
 import type { LogReader } from "./reads/log-reader.ts";
 import type { EventPayload, ReplicaContext } from "./replica-context.ts";
 import type { SnapshotReceiver } from "./snapshots/receiver.ts";
 import type { SnapshotSender } from "./snapshots/sender.ts";
-import type { Timeouts } from "./timeouts.ts";
+import type { Timeouts } from "./features/named-logs/timeouts.ts";
 
 /** The parts of a replica that help to carry out effects. */
 interface ReplicaParts {

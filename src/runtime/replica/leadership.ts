@@ -4,7 +4,7 @@ import { joinNames } from "../../common/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { hasCause, type RaftStatus, type RejectReason, type Role } from "../../raft/index.ts";
 import type { ClusterMembers } from "../cluster-members.ts";
-import type { StartingLogs } from "../starting-logs.ts";
+import type { StartingLogs } from "../budgets/starting-logs.ts";
 
 /**
  * A callback for every change of role, term, leader or readiness. `led` is true if this node was

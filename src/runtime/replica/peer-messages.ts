@@ -4,7 +4,7 @@ import type { Message } from "../../raft/index.ts";
 import { byteLengthOf } from "../../storage/disk/file-system.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
 import { withLongerSegments } from "./checkpoints/large-state.ts";
-import { PeerConfirmations } from "./peer-confirmations.ts";
+import { PeerConfirmations } from "./guards/peer-confirmations.ts";
 import { DivergenceError, receiveFrames } from "./received-frames.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 

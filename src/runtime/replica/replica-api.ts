@@ -5,12 +5,12 @@ import type { LogTerms, RaftStatus } from "../../raft/index.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { FilePiece, FileWanted } from "../../transport/peer-transport.ts";
 import type { AppendApi } from "./appends/append-api.ts";
-import type { CursorsApi } from "./cursors/cursors-api.ts";
-import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
+import type { CursorsApi } from "./features/cursors/cursors-api.ts";
+import type { MaintenanceApi } from "./truncation/maintenance-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
-import type { QueuesApi } from "./queues/queues-api.ts";
+import type { QueuesApi } from "./features/queues/queues-api.ts";
 import type { KeyIndexApi, CompactedKeysApi, ReadApi } from "./reads/read-api.ts";
-import type { HeaderCheck, StateLag } from "./embedded-state.ts";
+import type { HeaderCheck, StateLag } from "./features/state-machine/embedded-state.ts";
 
 /** One replicated log as the service sees it. All promises reject with LogError only. */
 export interface ReplicaApi {

@@ -9,11 +9,11 @@ import type { StampInput } from "../../storage/types.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
-import type { EntryProgress } from "./entry-progress.ts";
+import type { EntryProgress } from "./observers/entry-progress.ts";
 import type { Expectation, AppendCallback } from "./appends/append-api.ts";
 import type { Leadership } from "./leadership.ts";
-import type { LogTime } from "./log-time.ts";
-import type { Rest } from "./rest.ts";
+import type { LogTime } from "./guards/log-time.ts";
+import type { Rest } from "./features/named-logs/rest.ts";
 import type { UnrepairedCorruption } from "./repair/unrepaired.ts";
 
 /**

@@ -5,10 +5,10 @@ import { deferred } from "../../common/promises.ts";
 import { areSameSettings, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
 import { ownEntry } from "./appends/proposed-entries.ts";
-import { settingsRefusal } from "./embedded-state.ts";
-import { requireFeaturesOf, settingsInForce } from "./features.ts";
-import type { SiblingLog } from "./holds/consumers.ts";
-import { remoteStorageProblem } from "./maintenance/remote-tier.ts";
+import { settingsRefusal } from "./features/state-machine/embedded-state.ts";
+import { requireFeaturesOf, settingsInForce } from "./cluster-versions.ts";
+import type { SiblingLog } from "./features/holds/consumers.ts";
+import { remoteStorageProblem } from "./features/remote-storage/remote-tier.ts";
 import type { SettingsApi } from "./replica-api.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 

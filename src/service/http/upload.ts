@@ -3,7 +3,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
-import type { CursorOpened } from "../../runtime/replica/cursors/cursors-api.ts";
+import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
 import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";

@@ -2,7 +2,7 @@ import { partitionPoint } from "../../common/binary-search.ts";
 import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import type { LogTerms } from "../../raft/index.ts";
-import { parseTermRuns } from "../../runtime/tracer.ts";
+import { parseTermRuns } from "../../runtime/observers/tracer.ts";
 import type { ReadEntry, ReadLog, RunRecord } from "../observations/history.ts";
 
 /** Returns the event's fact `name` if it is a number. */

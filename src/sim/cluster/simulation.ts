@@ -7,7 +7,7 @@ import { type Random, randomInteger, seededRandom } from "../../common/ports.ts"
 import type { TraceEvent, TraceFacts } from "../../common/trace.ts";
 import { InvariantChecker } from "../../raft/index.ts";
 import type { NodePorts } from "../../runtime/context.ts";
-import { NodeMetrics } from "../../runtime/metrics/metrics.ts";
+import { NodeMetrics } from "../../runtime/observers/metrics/metrics.ts";
 import { LogNode } from "../../runtime/node.ts";
 import { NodeService } from "../../service/handlers.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";

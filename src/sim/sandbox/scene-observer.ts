@@ -8,7 +8,7 @@ import {
 } from "../../common/scene/scene-changes.ts";
 import type { TraceFacts } from "../../common/trace.ts";
 import type { Message, RaftStatus } from "../../raft/index.ts";
-import { parseTermRuns } from "../../runtime/tracer.ts";
+import { parseTermRuns } from "../../runtime/observers/tracer.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
 import type { SimHost } from "../cluster/host.ts";

@@ -1,6 +1,6 @@
 import { usageWarnings } from "../../client/client-warnings.ts";
 import type { NodeId } from "../../common/brand.ts";
-import type { EmbeddedState } from "../../runtime/replica/embedded-state.ts";
+import type { EmbeddedState } from "../../runtime/replica/features/state-machine/embedded-state.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { SimHost } from "../../sim/cluster/host.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";

@@ -284,7 +284,7 @@ export const RETENTION: Lesson = {
   onRealNodes: true,
   resetCommand: KEEP_ALL,
   sources: [
-    { file: "src/runtime/replica/maintenance/retention.ts" },
+    { file: "src/runtime/replica/truncation/retention.ts" },
     { file: "docs/internals/log-maintenance.md" },
   ],
 };

@@ -275,7 +275,7 @@ function SegmentDetails({ viewer, node, clicked, view }: SegmentProps) {
   const isOld = viewer.head?.isLive === true && clicked.nextOffset > (view.logStartOffset ?? 0);
   const segment = held ?? (isOld && clicked.state !== "compacted" ? clicked : undefined);
 
-  const source = "src/runtime/replica/maintenance/retention.ts";
+  const source = "src/runtime/replica/truncation/retention.ts";
   if (segment === undefined) {
     return (
       <Panel viewer={viewer} title={`Segment ${file}`} source={source}>

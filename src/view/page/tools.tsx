@@ -34,7 +34,7 @@ export const TOOL_VIEWS: Readonly<Record<Tool, ToolView>> = {
   records: { title: "Records", source: "src/runtime/replica/reads/log-reader.ts", Body: Records },
   segments: {
     title: "Segments",
-    source: "src/runtime/replica/maintenance/retention.ts",
+    source: "src/runtime/replica/truncation/retention.ts",
     Body: Segments,
   },
   groups: { title: "Groups", source: "src/statemachine/cursors.ts", Body: Groups },

@@ -9,7 +9,7 @@ import { ownStatus } from "../../../src/service/status.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import { stopCleanly } from "../../../src/sim/matrix/cluster-image.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
-import { LogsCluster, membersIn } from "../../runtime/logs/logs-cluster.ts";
+import { LogsCluster, membersIn } from "../../runtime/features/named-logs/logs-cluster.ts";
 import type { Scrape } from "./promtool.ts";
 
 /** To save CPU time, this much simulated time stands for one minute of Prometheus. */

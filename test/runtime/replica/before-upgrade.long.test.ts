@@ -2,8 +2,8 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { SINCE_VERSION } from "../../../src/common/cluster-version.ts";
 import { MAX_OPEN_JOBS } from "../../../src/common/limits.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
-import { LogsCluster, withOldPeers } from "../logs/logs-cluster.ts";
-import { RawWorker } from "./queues/raw-worker.ts";
+import { LogsCluster, withOldPeers } from "../features/named-logs/logs-cluster.ts";
+import { RawWorker } from "./features/queues/raw-worker.ts";
 
 const KEEP = { retentionKeepUnprocessed: true, retentionBytes: 4096 };
 const NEEDS_UPGRADE = { code: "INVALID_ARGUMENT", hint: expect.stringContaining("balsa upgrade") };

@@ -9,7 +9,7 @@ import {
 } from "../../../src/common/frame.ts";
 import type { RaftEvent } from "../../../src/raft/index.ts";
 import { DivergenceError, receiveFrames } from "../../../src/runtime/replica/received-frames.ts";
-import { PeerConfirmations } from "../../../src/runtime/replica/peer-confirmations.ts";
+import { PeerConfirmations } from "../../../src/runtime/replica/guards/peer-confirmations.ts";
 import { encodeControl } from "../../../src/statemachine/control.ts";
 import type { LogTail } from "../../../src/storage/types.ts";
 import type {

@@ -6,7 +6,7 @@ import { lowBytes } from "../../../src/sim/options.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
-import { LogsCluster, membersIn } from "../logs/logs-cluster.ts";
+import { LogsCluster, membersIn } from "../features/named-logs/logs-cluster.ts";
 
 const SMALL_PIECES = { maxInflightMessages: 1, maxAppendEntriesBytes: 512 };
 

@@ -7,7 +7,7 @@ import { LogState } from "../../../src/statemachine/log-state.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
-import { LogsCluster } from "../logs/logs-cluster.ts";
+import { LogsCluster } from "../features/named-logs/logs-cluster.ts";
 
 /** With segments of this size, no entry of the maintenance comes between the records. */
 const ONE_SEGMENT = { segmentBytes: 1 << 20 };

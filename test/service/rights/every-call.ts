@@ -1,7 +1,7 @@
 // This file lists the requests with which a caller tries every call of the client port and the
 // Kafka port. The HTTP port takes no ids, and uses the guard and the handlers of the client port.
 import type { LogApi } from "../../../src/runtime/node-api.ts";
-import type { CursorStatus } from "../../../src/runtime/replica/cursors/cursors-api.ts";
+import type { CursorStatus } from "../../../src/runtime/replica/features/cursors/cursors-api.ts";
 import type { CallName } from "../../../src/wire/call-network.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { Writer } from "../../../src/kafka/protocol/fields.ts";

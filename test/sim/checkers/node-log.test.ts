@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { parseTermRuns } from "../../../src/runtime/tracer.ts";
+import { parseTermRuns } from "../../../src/runtime/observers/tracer.ts";
 import { NodeLog, UNTRACED } from "../../../src/sim/checkers/cluster-logs.ts";
 
 function terms(log: NodeLog): (number | undefined)[] {

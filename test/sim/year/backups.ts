@@ -2,8 +2,8 @@
 import { FatalError, LogError } from "../../../src/common/errors.ts";
 import type { LogRef } from "../../../src/common/log-id.ts";
 import { Scope } from "../../../src/common/scope.ts";
-import { pruneBackups } from "../../../src/runtime/restore/prune-backups.ts";
-import { faultsOf } from "../../../src/runtime/restore/verify-backup.ts";
+import { pruneBackups } from "../../../src/runtime/offline/restore/prune-backups.ts";
+import { faultsOf } from "../../../src/runtime/offline/restore/verify-backup.ts";
 import { listBackups } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSource, BackupSources } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";

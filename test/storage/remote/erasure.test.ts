@@ -5,7 +5,7 @@ import { deferred } from "../../../src/common/promises.ts";
 import { SimDisk } from "../../../src/sim/disk/sim-disk.ts";
 import { openRemoteStore } from "../../../src/storage/node-remote-store.ts";
 import { BlockCache } from "../../../src/storage/remote/block-cache.ts";
-import { LogsCluster } from "../../runtime/logs/logs-cluster.ts";
+import { LogsCluster } from "../../runtime/features/named-logs/logs-cluster.ts";
 import { FakeBucket } from "../../support/fake-bucket.ts";
 
 const RECORDS = 10;

@@ -8,13 +8,16 @@ type PartOf = (path: string) => string | undefined;
 
 /**
  * What an import cycle may consist of. The files directly in `replica/` belong to no subfolder,
- * because they either connect the subfolders or serve all of them.
+ * because they either connect the subfolders or serve all of them. Features, guards and observers
+ * use the essential subfolders, which call them in turn.
  */
 const PARTS = {
   folders: (path: string) => `src/${folderOf(path)}`,
   files: (path: string) => path,
   "the subfolders of the replica": (path: string) =>
-    /^src\/runtime\/replica\/[^/]+(?=\/)/.exec(path)?.[0],
+    /^src\/runtime\/replica\/(?!features|guards|observers)[^/]+(?=\/)/.exec(path)?.[0],
+  "the features of the replica": (path: string) =>
+    /^src\/runtime\/replica\/features\/[^/]+(?=\/)/.exec(path)?.[0],
 } as const satisfies Record<string, PartOf>;
 
 function importGraph(

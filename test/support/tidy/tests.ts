@@ -23,8 +23,8 @@ export function narrowedTests(files: readonly SourceFile[]): readonly Fault[] {
 }
 
 /**
- * Finds folders of `src/` that no short test imports. `npm test` must cover every folder. A library
- * counts as one folder, because it is tested through its entry point.
+ * Finds folders of `src/` that no short test imports, and whose folder in `test/` has none. `npm
+ * test` must cover every folder. A library counts as one folder, because it has one entry point.
  */
 export function foldersWithoutShortTest(
   sources: readonly SourceFile[],
@@ -34,6 +34,8 @@ export function foldersWithoutShortTest(
   const folderOf = (path: string) =>
     /^src\/(client|labs|testing)\b/.exec(path)?.[0] ?? posix.dirname(path);
   const tested = new Set(short.flatMap(importsOf).map(({ target }) => folderOf(target ?? "")));
+  for (const { path } of short) tested.add(posix.dirname(path).replace(/^test/, "src"));
+
   const folders = new Set(sources.map(({ path }) => folderOf(path)));
   return [...folders]
     .filter((folder) => !tested.has(folder))

@@ -2,8 +2,8 @@ import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { type KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
 import { recordOfBatch } from "../../../wire/records/record-batch.ts";
-import type { KeyIndex } from "../key-index/key-index.ts";
-import type { CompactedKeys } from "../reads/compacted-keys.ts";
+import type { KeyIndex } from "../features/key-index/key-index.ts";
+import type { CompactedKeys } from "../features/compaction/compacted-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 

@@ -1,8 +1,8 @@
 import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Control } from "../../../statemachine/control.ts";
-import { KeyChooser } from "../encryption.ts";
-import { configuredSettings } from "../features.ts";
+import { KeyChooser } from "../features/encryption/encryption.ts";
+import { configuredSettings } from "../cluster-versions.ts";
 import { originOf } from "../checkpoints/checkpoints.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { AppendCallback } from "./append-api.ts";

@@ -1,7 +1,7 @@
 import type { Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { splitBatch } from "../../../wire/records/record-batch.ts";
-import { keyName } from "../reads/ordered-keys.ts";
+import { keyName } from "../features/compaction/ordered-keys.ts";
 import type { NewestRecord } from "../reads/read-api.ts";
 import type { ProposedEntry } from "../replica-context.ts";
 import type { CommittedKeys } from "./committed-keys.ts";

@@ -20,12 +20,12 @@ import {
   type RaftStatus,
 } from "../../../raft/index.ts";
 import type { SegmentStatus, Voter } from "../../../storage/types.ts";
-import { isEventLoopBusy } from "../../peers/peer-delays.ts";
+import { isEventLoopBusy } from "../../guards/peer-delays.ts";
 import type { AppendAck } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import { membersEntry, settleOf } from "../appends/proposed-entries.ts";
-import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
-import { requireFeature } from "../features.ts";
+import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
+import { requireFeature } from "../cluster-versions.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { correctedMembers, describeMembers, diskOf, voterProblem } from "./member-details.ts";
 import type { LearnerProgress, MembersApi } from "./members-api.ts";

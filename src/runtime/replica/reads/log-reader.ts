@@ -4,8 +4,8 @@ import { timeText } from "../../../common/event-text.ts";
 import { LostFileError } from "../../../storage/disk/file-system.ts";
 import { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
-import { RunDecryptor } from "../encryption.ts";
-import { MAX_SKEW_MS } from "../log-time.ts";
+import { RunDecryptor } from "../features/encryption/encryption.ts";
+import { MAX_SKEW_MS } from "../guards/log-time.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { HighWatermarkWaiters, awaitHighWatermark } from "./high-watermark-waiters.ts";
 import type {

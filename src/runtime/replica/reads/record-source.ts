@@ -11,7 +11,7 @@ import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
 import type { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { RemoteLog } from "../../../storage/remote/remote-log.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";
-import { partsOf, usesCompacted } from "../log-parts.ts";
+import { partsOf, usesCompacted } from "./log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { StoredEntry } from "./read-api.ts";
 import { segmentAtTime } from "./segment-at-time.ts";

@@ -8,7 +8,7 @@ import { type CheckpointStore, isIntact } from "../../../storage/snapshots/check
 import type { Checkpoint } from "../../../storage/types.ts";
 import type { LogContext } from "../../context.ts";
 import { firstCheckpoint, termAt } from "../checkpoints/checkpoints.ts";
-import { conflictOf } from "../conflict.ts";
+import { conflictOf } from "../guards/conflict.ts";
 import { fetchWhole, untilStopped } from "./compacted-repair.ts";
 
 type Context = LogContext & { readonly log: WriteAheadLog; readonly directory: LogDirectory };

@@ -15,9 +15,9 @@ import type {
   SnapshotSink,
   StagedSnapshot,
 } from "../../../transport/peer-transport.ts";
-import { conflictOf } from "../conflict.ts";
-import type { Cleaner } from "../maintenance/cleaner.ts";
-import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
+import { conflictOf } from "../guards/conflict.ts";
+import type { Cleaner } from "../truncation/cleaner.ts";
+import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { CHECKPOINT_PART } from "./sender.ts";
 

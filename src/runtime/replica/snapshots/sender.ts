@@ -13,11 +13,11 @@ import {
   type PlacedPart,
 } from "../../../storage/snapshots/snapshot-contents.ts";
 import type { SnapshotOffer, SnapshotSource } from "../../../transport/peer-transport.ts";
-import type { SnapshotStatus } from "../maintenance/maintenance-api.ts";
-import { bytesOf } from "../maintenance/retention.ts";
-import type { TransferPins } from "../maintenance/transfer-pins.ts";
+import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
+import { bytesOf } from "../truncation/retention.ts";
+import type { TransferPins } from "../truncation/transfer-pins.ts";
 import type { ReplicaContext } from "../replica-context.ts";
-import { SlowFollowers } from "../slow-followers.ts";
+import { SlowFollowers } from "../guards/slow-followers.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
 
 type Context = Pick<

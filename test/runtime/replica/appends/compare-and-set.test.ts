@@ -2,7 +2,10 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { type Frame, payloadOf } from "../../../../src/common/frame.ts";
-import { KeyReads, readNewest } from "../../../../src/runtime/replica/key-index/read-newest.ts";
+import {
+  KeyReads,
+  readNewest,
+} from "../../../../src/runtime/replica/features/key-index/read-newest.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";

@@ -3,7 +3,7 @@ import { LogError } from "../../../../src/common/errors.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";
-import { put } from "../key-index/indexed-cluster.ts";
+import { put } from "../features/key-index/indexed-cluster.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 
 interface Sent {

@@ -8,7 +8,7 @@ import {
 import { decodeStateImage, FIRST_ORIGIN } from "../../../../src/statemachine/log-state.ts";
 import { decodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-file.ts";
 import type { SegmentStatus } from "../../../../src/storage/types.ts";
-import { checkpointsAt, ControlLog, trimBy } from "../maintenance/control-log.ts";
+import { checkpointsAt, ControlLog, trimBy } from "../truncation/control-log.ts";
 
 describe("the state that a start restores", () => {
   it("comes from the newest checkpoint, and lists corrupt ones to be saved again", async () => {

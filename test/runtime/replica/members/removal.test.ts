@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { withoutMember } from "../../../../src/common/membership.ts";
 import { ClusterMembers } from "../../../../src/runtime/cluster-members.ts";
 import { delegating } from "../../../support/delegating-transport.ts";
-import { LogsCluster } from "../../logs/logs-cluster.ts";
+import { LogsCluster } from "../../features/named-logs/logs-cluster.ts";
 
 describe("a removed node", () => {
   it("ends even if it learned only from a snapshot that it was a member", async () => {

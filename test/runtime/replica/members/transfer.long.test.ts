@@ -4,7 +4,7 @@ import { LogIndex, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import type { AppendAck } from "../../../../src/runtime/replica/appends/append-api.ts";
 import type { ProposalQueue } from "../../../../src/runtime/replica/appends/proposals.ts";
-import { SlowDiskDetector } from "../../../../src/runtime/replica/fitness/detectors.ts";
+import { SlowDiskDetector } from "../../../../src/runtime/replica/guards/detectors.ts";
 import { LeadershipTransfer } from "../../../../src/runtime/replica/members/transfer.ts";
 import { metricsText } from "../../../../src/service/metrics-text.ts";
 import { encodeRecordBatch } from "../../../../src/wire/records/record-batch.ts";

@@ -3,7 +3,7 @@ import { Offset } from "../../../../src/common/brand.ts";
 import { NODE_LIMITS } from "../../../../src/common/node-limits.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../../support/encryption.ts";
-import { LogsCluster, logOn } from "../../logs/logs-cluster.ts";
+import { LogsCluster, logOn } from "../../features/named-logs/logs-cluster.ts";
 
 describe("the cache of decrypted entries", () => {
   it("serves repeated reads, and has one budget for all logs of a node", async () => {

@@ -3,7 +3,7 @@ import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { deferred } from "../../../../src/common/promises.ts";
 import type { RaftEvent } from "../../../../src/raft/index.ts";
-import { TransferPins } from "../../../../src/runtime/replica/maintenance/transfer-pins.ts";
+import { TransferPins } from "../../../../src/runtime/replica/truncation/transfer-pins.ts";
 import { SnapshotSender } from "../../../../src/runtime/replica/snapshots/sender.ts";
 import { type ExportedFile, fileInMemory } from "../../../../src/storage/compaction/types.ts";
 import { encodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-file.ts";

@@ -1,0 +1,37 @@
+import {
+  type JournaledLog,
+  type JournalUse,
+  type UnflushedGroups,
+  StoredJournal,
+} from "../../../storage/journal/stored-journal.ts";
+
+/**
+ * The journal of a surviving data directory. A node stops if its journal may have lost entries. A
+ * rescue takes what is left and tells the operator, because there may be no other copy.
+ */
+export class SalvagedJournal extends StoredJournal {
+  readonly #gaps = new Map<string, string>();
+
+  /** Returns why the log that was opened at `path` may lack its newest entries, if it may. */
+  gapOf(path: string): string | undefined {
+    return this.#gaps.get(path);
+  }
+
+  override async groupsOf(
+    log: JournaledLog,
+    use: JournalUse,
+  ): Promise<UnflushedGroups | undefined> {
+    if (await this.isDetached(log, use)) {
+      this.#gaps.set(log.path, `${this.path}: a log was copied here without its own journal`);
+    }
+
+    const left = await super.groupsOf(log, use);
+    if (left === undefined) return undefined;
+
+    const faultAt = (last: number): undefined => {
+      const fault = left.faultAt(last);
+      if (fault !== undefined) this.#gaps.set(log.path, `${left.file}: ${fault.what}`);
+    };
+    return { ...left, faultAt };
+  }
+}

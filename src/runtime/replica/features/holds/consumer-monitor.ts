@@ -1,0 +1,205 @@
+import { DEFAULT_LOG, type LogId } from "../../../../common/log-id.ts";
+import { partitionOf } from "../../../../common/partition-name.ts";
+import {
+  type Catalogue,
+  EMPTY_CATALOGUE,
+  findLog,
+  hasDeleted,
+} from "../../../../statemachine/catalogue.ts";
+import type { ConsumerLog, ConsumerLogs, HoldControl } from "../../../../statemachine/holds.ts";
+import type { ReplicaContext } from "../../replica-context.ts";
+import type { Consumer, Unprocessed } from "./consumers.ts";
+
+/**
+ * How often the leader updates the list of the logs that store this log's consumers (the queues and
+ * groups that read it). It does so at once when a consumer is being created or moved back.
+ */
+const REVIEW_EVERY_MS = 10_000;
+/**
+ * After a node starts, retention treats all records as unprocessed until the node has replayed the
+ * other logs, because they may store queues or groups that read this log. Without
+ * `retention.keep.unprocessed`, the node waits at most this long for that replay.
+ */
+const REPLAY_MS = 30_000;
+
+/**
+ * Finds the consumers of this log: the queues and groups that read it. A consumer's state may be
+ * stored in any log, so this class looks at all replicas on this node. A replica that lags may not
+ * show a consumer yet. So before a consumer is created or moved to an earlier offset, this log
+ * records an index of the log that stores the consumer. The replica of that log must have applied
+ * that index before it is trusted (docs/internals/log-maintenance.md#unprocessed-records).
+ */
+export class ConsumerMonitor {
+  readonly #context: ReplicaContext;
+  readonly #startedMs: number;
+  /**
+   * The result of `#searchLogs`. `logs` says up to which index this node had applied each log.
+   * `after` is the value of `state.holds.consumerLogs` when the search began. The result is ignored
+   * if that value has changed since.
+   */
+  #search: { readonly after: ConsumerLogs; readonly logs: readonly ConsumerLog[] } | undefined;
+  #isSearching = false;
+  #reviewAtMs = 0;
+
+  constructor(context: ReplicaContext) {
+    this.#context = context;
+    this.#startedMs = context.clock.nowMs();
+  }
+
+  /** Returns the oldest record that a consumer still needs, or undefined if none is needed. */
+  unprocessed(): Unprocessed | undefined {
+    const { holds, logStartOffset: start } = this.#context.state;
+    const { complete = this.#areOthersReplayed(), logs = [] } = holds.consumerLogs ?? {};
+    if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log))) {
+      return { offset: start, by: "unknown" };
+    }
+
+    const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
+    if (consumers.every(({ kind }) => kind === "hold")) {
+      return holds.consumerLogs && { offset: start, by: "no consumer" };
+    }
+    if (
+      holds.consumerLogs &&
+      consumers.every(({ kind, observes }) => kind === "hold" || observes)
+    ) {
+      return { offset: start, by: "only observers" };
+    }
+
+    const slowest = consumers.reduce((slow, next) => (next.offset < slow.offset ? next : slow));
+    return { offset: Math.max(start, slowest.offset), by: slowest };
+  }
+
+  /**
+   * Returns the entry, if one is needed, that updates this log's list of consumer logs. Those are
+   * the logs that store the queues and groups which read this log. If a consumer log has asked this
+   * log to stop retention (a *hold*), the entry also confirms that request.
+   */
+  review(): readonly HoldControl[] {
+    const { clock, state } = this.#context;
+    const { consumerLogs: known } = state.holds;
+    if (known === undefined) return [];
+
+    const found = this.#search?.after === known ? this.#search.logs : undefined;
+    const complete = known.complete || found !== undefined;
+    if (!complete && !this.#isSearching) void this.#searchLogs(known);
+
+    const isUrgent = found !== undefined || this.#hasNewHold(known);
+    if (!isUrgent && clock.nowMs() < this.#reviewAtMs) return [];
+    this.#reviewAtMs = clock.nowMs() + REVIEW_EVERY_MS;
+
+    const logs = this.#updated(found ?? known.logs);
+    const isSame =
+      logs.length === known.logs.length && logs.every(({ id }) => indexIn(known.logs, id) > 0);
+    return isUrgent || !isSame ? [{ control: "consumerLogs", complete, logs }] : [];
+  }
+
+  #hasNewHold({ logs }: ConsumerLogs): boolean {
+    const { logRef, neighbour } = this.#context;
+    return this.#logIds(logs).some((id) => {
+      const { taken = [] } = neighbour(id)?.state.holds ?? {};
+      return taken.some(({ index, source }) => source === logRef.id && index > indexIn(logs, id));
+    });
+  }
+
+  /**
+   * Lists the logs that store consumers of this log. A log in `listed` stays in the list while this
+   * node's replica of it lags.
+   */
+  #updated(listed: readonly ConsumerLog[]): readonly ConsumerLog[] {
+    return this.#logIds(listed).flatMap((id) => {
+      const log = { id, index: indexIn(listed, id) };
+      if (this.#isBehind(log)) return [log];
+      return this.#consumersIn(id).length > 0 ? [{ id, index: this.#appliedIndex(id) }] : [];
+    });
+  }
+
+  /**
+   * Waits until this node has caught up with every log, so that it knows all consumers. If a log is
+   * unavailable, the next `review` tries again.
+   */
+  async #searchLogs(after: ConsumerLogs): Promise<void> {
+    const { neighbour, unexpected } = this.#context;
+    const catchUp = async (id: LogId): Promise<ConsumerLog | undefined> => {
+      const log = neighbour(id);
+      await log?.catchUp();
+      return log && { id, index: log.state.appliedIndex };
+    };
+
+    this.#isSearching = true;
+    try {
+      // Catch up with the default log first, because it has the list of the other logs.
+      if ((await catchUp(DEFAULT_LOG.id)) === undefined) return;
+      const logs = await Promise.all(allLogIds(this.#context).map(catchUp));
+      if (logs.every((log) => log !== undefined)) this.#search = { after, logs };
+    } catch (thrown) {
+      unexpected(thrown);
+    } finally {
+      this.#isSearching = false;
+    }
+  }
+
+  #consumersIn(id: LogId): readonly Consumer[] {
+    const { logRef, neighbour, state } = this.#context;
+    return neighbour(id)?.consumersOf(logRef.id, state.logStartOffset) ?? [];
+  }
+
+  /**
+   * Returns the ids of all logs that this node knows of, plus the `listed` ones, which it may not
+   * have heard of yet.
+   */
+  #logIds(listed: readonly ConsumerLog[]): readonly LogId[] {
+    const others = listed.map(({ id }) => id).filter((id) => !isDeleted(this.#context, id));
+    return [...new Set([...allLogIds(this.#context), this.#context.logRef.id, ...others])];
+  }
+
+  /**
+   * Whether this node may be unaware of a Kafka group that reads this partition. A partition that
+   * is added to a topic is not told about the groups that already read the topic. Those groups are
+   * stored in the default log, before the entry that creates the partition. So this node knows them
+   * all once it has applied that entry.
+   */
+  #mayMissGroups(): boolean {
+    const { logRef, state } = this.#context;
+    if (state.holds.consumerLogs === undefined || partitionOf(logRef.name).partition === 0) {
+      return false;
+    }
+    return findLog(catalogueIn(this.#context).logs, logRef.id) === undefined;
+  }
+
+  #isBehind({ id, index }: ConsumerLog): boolean {
+    return this.#appliedIndex(id) < index && !isDeleted(this.#context, id);
+  }
+
+  #appliedIndex(id: LogId): number {
+    return this.#context.neighbour(id)?.state.appliedIndex ?? 0;
+  }
+
+  /**
+   * Whether this node has applied all entries that the other logs had on disk at startup. Until
+   * then, the node may not know of a queue or group that such an entry creates. After `REPLAY_MS`,
+   * the result is true in any case.
+   */
+  #areOthersReplayed(): boolean {
+    const { clock, logRef, neighbour } = this.#context;
+    if (clock.nowMs() >= this.#startedMs + REPLAY_MS) return true;
+    return allLogIds(this.#context).every((id) => id === logRef.id || neighbour(id)?.isReplayed);
+  }
+}
+
+/** Whether this node has applied the deletion of the log. */
+export function isDeleted(context: ReplicaContext, id: LogId): boolean {
+  return id !== DEFAULT_LOG.id && hasDeleted(catalogueIn(context), id);
+}
+
+/** Returns the ids of all logs that this node knows of. */
+export function allLogIds(context: ReplicaContext): readonly LogId[] {
+  return [DEFAULT_LOG, ...catalogueIn(context).logs].map(({ id }) => id);
+}
+
+function catalogueIn({ neighbour }: ReplicaContext): Catalogue {
+  return neighbour(DEFAULT_LOG.id)?.state.catalogue ?? EMPTY_CATALOGUE;
+}
+
+function indexIn(logs: readonly ConsumerLog[], id: LogId): number {
+  return logs.find((log) => log.id === id)?.index ?? 0;
+}

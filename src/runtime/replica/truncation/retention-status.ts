@@ -1,0 +1,227 @@
+import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
+import { type OffsetRange, rangeText } from "../../../storage/log-layout.ts";
+import type { SegmentStatus } from "../../../storage/types.ts";
+import { ageText, bytesText } from "../../config/quantity.ts";
+import {
+  type VisibilityCheck,
+  type Unprocessed,
+  unprocessedText,
+} from "../features/holds/consumers.ts";
+import type { DeletionPlan, Obstacle } from "./deletion-plan.ts";
+import type { SegmentReason, SegmentRetention, SegmentSelection } from "./maintenance-api.ts";
+import {
+  bytesOf,
+  decideRetention,
+  isSealed,
+  MAX_HELD_BACK_SEGMENTS,
+  newestMs,
+  onlyRemote,
+  retained,
+  type RetentionDecision,
+  type RetentionInput,
+  uncovered,
+} from "./retention.ts";
+
+/** Everything that can keep a segment from being deleted. */
+export interface RetentionStatusInput extends RetentionInput {
+  readonly plan: DeletionPlan;
+}
+
+type Why = readonly [SegmentReason, string];
+
+/** Explains for every segment, compacted ones first, why it exists and when it will be deleted. */
+export function retentionStatusOf(
+  input: RetentionStatusInput,
+  select: SegmentSelection = (all) => all,
+  maySee: VisibilityCheck = () => false,
+): readonly SegmentRetention[] {
+  const survey = surveyOf(input, maySee);
+  const objects = new Map(input.remote.map(({ firstIndex, file }) => [firstIndex, file]));
+
+  return select([...input.compacted, ...onlyRemote(input), ...input.segments]).map((segment) => {
+    const [reason, explanation] = why(input, survey, segment);
+    const goesAtWallMs = goesAt(input, segment, reason);
+    const status = {
+      segment,
+      reason,
+      explanation,
+      goesAtWallMs,
+      object: objects.get(segment.firstIndex),
+    };
+
+    if (segment.nextOffset <= (survey.unprocessed?.offset ?? Number.POSITIVE_INFINITY)) {
+      return status;
+    }
+    return {
+      ...status,
+      unprocessedBytes: input.recordBytes(segment) ?? segment.bytes,
+      ...(input.settings.retentionKeepUnprocessed && { goesAtWallMs: undefined }),
+    };
+  });
+}
+
+/**
+ * Values that are computed once for all segments. Computing them for each segment would take
+ * quadratic time.
+ */
+interface Survey {
+  readonly decision: RetentionDecision;
+  /** The position of each expired segment in `decision.expired`. */
+  readonly expiredAt: ReadonlyMap<SegmentStatus, number>;
+  readonly compacted: ReadonlySet<SegmentStatus>;
+  /** For each retained segment, the total size of the newer ones. */
+  readonly newerBytes: ReadonlyMap<SegmentStatus, number>;
+  readonly retainedBytes: number;
+  readonly uncoveredBytes: number;
+  readonly unprocessed: Unprocessed | undefined;
+  readonly awaited: ReadonlySet<SegmentStatus>;
+  readonly whyAwaited: string;
+}
+
+function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey {
+  const unprocessed = input.unprocessed();
+  const decision = decideRetention({ ...input, unprocessed: () => unprocessed });
+
+  const newerBytes = new Map<SegmentStatus, number>();
+  let retainedBytes = 0;
+  for (const segment of retained(input).toReversed()) {
+    newerBytes.set(segment, retainedBytes);
+    retainedBytes += segment.bytes;
+  }
+
+  return {
+    decision,
+    expiredAt: new Map(decision.expired.map(({ segment }, at) => [segment, at])),
+    compacted: new Set(input.compacted),
+    newerBytes,
+    retainedBytes,
+    uncoveredBytes: bytesOf(uncovered(input)),
+    unprocessed,
+    awaited: new Set(decision.awaited),
+    whyAwaited: unprocessed === undefined ? "" : unprocessedText(unprocessed, maySee),
+  };
+}
+
+function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
+  const { settings } = input;
+  const { bytes } = segment;
+  if (segment.state === "active") {
+    const size = `${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`;
+    const limit = settings.segmentRecords;
+    const records = `, ${segment.nextOffset - segment.baseOffset} of ${limit} records`;
+    return ["active", `takes appends; ${size}${limit === undefined ? "" : records}`];
+  }
+
+  const compacted = survey.compacted.has(segment);
+  const remote = segment.state === "remote";
+  if (!compacted && !remote && !isSealed(input, segment)) {
+    return ["not sealed yet", "its entries are not committed, applied and sealed here yet"];
+  }
+
+  const planned = compacted || remote ? undefined : inPlan(input, segment);
+  if (planned !== undefined) return planned;
+
+  const { decision, expiredAt } = survey;
+  const at = expiredAt.get(segment) ?? -1;
+  if (at >= 0 && at < decision.goes) {
+    return ["goes next", `${decision.expired[at]?.why} no longer keeps it`];
+  }
+  if (at >= 0) return heldBack(input, decision);
+
+  if (survey.awaited.has(segment)) return ["unprocessed", survey.whyAwaited];
+  if (compacted) return ["compacted", `holds the newest record of each of its keys`];
+  return stays(input, survey, segment);
+}
+
+function inPlan(input: RetentionStatusInput, segment: SegmentStatus): Why | undefined {
+  const { going, obstacle, waiting } = input.plan;
+  const isIn = (list: readonly SegmentStatus[]): boolean =>
+    segment.lastIndex <= (list.at(-1)?.lastIndex ?? 0);
+  if (!isIn(going)) return obstacle && isIn(waiting) ? whyWaiting(obstacle) : undefined;
+  if (segment.nextOffset <= input.logStartOffset) return ["goes next", "it is below the log start"];
+  if (segment.lastIndex <= input.compactedTo) return ["goes next", "it is compacted"];
+  return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
+}
+
+function whyWaiting(obstacle: Obstacle): Why {
+  switch (obstacle.kind) {
+    case "transfer":
+      return ["pinned by a transfer", "a follower needs it after its snapshot"];
+    case "state":
+      return ["unprocessed", "the state of this node's program has not applied it yet"];
+    case "gap":
+      return ["retained", gapText(obstacle.range)];
+    case "unverified":
+      return ["retained", "this node has yet to find its oldest segment in the remote storage"];
+    case "early checkpoint":
+      return ["retained", "it goes with the segment in which remote storage was switched on"];
+  }
+}
+
+export function gapText(range: OffsetRange): string {
+  return (
+    `the remote storage lacks ${rangeText(range)}, as it does after a compaction, ` +
+    "so all later segments stay until those offsets are trimmed"
+  );
+}
+
+function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {
+  const limit = bytesText(MAX_HELD_BACK_SEGMENTS * segmentLimit(settings));
+  return ["held back for a follower", `${heldFor} does not have it yet; ${limit} wait at most`];
+}
+
+function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
+  const { settings, snapshotMark } = input;
+  if (compacts(settings) && segment.lastIndex <= snapshotMark.index) {
+    return ["waits for compaction", `snapshot ${snapshotMark.index} covers it`];
+  }
+  if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
+
+  const { retentionBytes, retentionMs } = settings;
+  const reasons: string[] = [];
+  if (retentionBytes !== undefined) {
+    const newer = survey.newerBytes.get(segment) ?? survey.retainedBytes;
+    reasons.push(
+      `retention.bytes keeps ${bytesText(retentionBytes)}, ${bytesText(newer)} are newer`,
+    );
+  }
+  if (retentionMs !== undefined) reasons.push(ageReason(input, segment, retentionMs));
+
+  if (reasons.length > 0) return ["retained", reasons.join("; ")];
+  return ["retained", "neither retention.ms nor retention.bytes is set"];
+}
+
+function ageReason(
+  input: RetentionStatusInput,
+  segment: SegmentStatus,
+  retentionMs: number,
+): string {
+  const { nowMs } = input;
+  const keeps = `retention.ms keeps ${ageText(retentionMs)}`;
+  // This is so in a leader's first seconds too, when no clock is wrong.
+  if (nowMs === undefined) return `${keeps}, but a majority has yet to confirm the leader's time`;
+  const age = ageText(Math.max(0, nowMs - newestMs(input, segment)));
+  return `${keeps}, its newest record is ${age} old`;
+}
+
+function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey): string {
+  const { snapshotMaxRecordBytes, snapshotMaxIntervalMs } = input.settings;
+  return (
+    `a snapshot is taken at ${bytesText(snapshotMaxRecordBytes)} or ` +
+    `after ${ageText(snapshotMaxIntervalMs)}; ${bytesText(uncoveredBytes)} since the last one`
+  );
+}
+
+function goesAt(
+  input: RetentionStatusInput,
+  segment: SegmentStatus,
+  reason: SegmentReason,
+): number | undefined {
+  const { settings } = input;
+  const { retentionMs } = settings;
+  if (!deletes(settings) || retentionMs === undefined || segment.state === "active") {
+    return undefined;
+  }
+  if (reason !== "retained" && reason !== "unprocessed" && reason !== "compacted") return undefined;
+  return newestMs(input, segment) + retentionMs;
+}

@@ -43,9 +43,10 @@ function sampleOf(all: readonly number[], size: number, key: (number: number) =>
 
 /** The checker of invariants is itself a test: only unit tests can judge it. */
 function coreFor(judge: string): readonly string[] {
-  return readdirSync(repositoryPath("src/raft"), { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts") && (judge === "unit" || name !== "invariants.ts"))
+  const core = readdirSync(repositoryPath("src/raft"), { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".ts"))
     .map((name) => `src/raft/${name}`);
+  return judge === "unit" ? [...core, "src/sim/checkers/invariants.ts"] : core;
 }
 
 function missedIn(output: string): readonly string[] {

@@ -27,7 +27,9 @@ const OF_THE_LOG: UnitTests = {
 
 /** Returns the unit tests for these files, the quick ones first. */
 function unitTestsFor(files: readonly string[]): readonly string[] {
-  const inCore = files.every((file) => file.startsWith("src/raft/"));
+  const inCore = files.every(
+    (file) => file.startsWith("src/raft/") || file.endsWith("/invariants.ts"),
+  );
   const { folders, slow, tooSlow } = inCore ? OF_THE_CORE : OF_THE_LOG;
   const nameOf = (path: string): string => /([^/.]+)(\.long)?\.test\.ts$/.exec(path)?.[1] ?? "";
   return folders

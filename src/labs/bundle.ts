@@ -16,13 +16,13 @@ const NOTHING = "() => undefined";
 const GUARDS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   "common/assert.js": { assert: NOTHING },
   "raft/check-message.js": { checkMessage: NOTHING },
-  "raft/invariants.js": { checkState: NOTHING, checkStep: NOTHING },
   // The original never sends a second vote of one term.
   "raft/outbox.js": {
     covers:
       "(newer, older) => guard({ ...newer, votedFor: newer.votedFor && older.votedFor }, older)",
   },
   "runtime/replica/received-frames.js": { checkPlace: NOTHING },
+  "sim/checkers/invariants.js": { checkState: NOTHING, checkStep: NOTHING },
   "storage/log/log-tail.js": { assertFollows: NOTHING },
 };
 

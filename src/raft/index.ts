@@ -9,7 +9,6 @@ export {
   hasCause,
   mayTakeOver,
 } from "./fitness.ts";
-export { InvariantChecker } from "./invariants.ts";
 export { changeTo } from "./membership.ts";
 export type * from "./messages.ts";
 export type { PeerProgressStatus } from "./progress.ts";

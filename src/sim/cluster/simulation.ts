@@ -5,7 +5,7 @@ import { type Membership, membersOf } from "../../common/membership.ts";
 import type { Moment } from "../../common/moments.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/ports.ts";
 import type { TraceEvent, TraceFacts } from "../../common/trace.ts";
-import { InvariantChecker } from "../../raft/index.ts";
+import { InvariantChecker } from "../checkers/invariants.ts";
 import type { NodePorts } from "../../runtime/context.ts";
 import { NodeMetrics } from "../../runtime/observers/metrics/metrics.ts";
 import { LogNode } from "../../runtime/node.ts";

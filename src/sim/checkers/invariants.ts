@@ -1,12 +1,16 @@
-import { failInvariant } from "../common/assert.ts";
-import type { NodeId, Term } from "../common/brand.ts";
-import { majorityOf } from "../common/membership.ts";
-import type { Effect } from "./effects.ts";
-import type { RaftEvent } from "./events.ts";
-import type { Message } from "./messages.ts";
-import type { PeerProgressStatus } from "./progress.ts";
-import type { RaftStatus } from "./status.ts";
-import type { EntryId, HardState, Membership } from "./types.ts";
+import { failInvariant } from "../../common/assert.ts";
+import type { NodeId, Term } from "../../common/brand.ts";
+import { majorityOf } from "../../common/membership.ts";
+import type {
+  Effect,
+  EntryId,
+  HardState,
+  Membership,
+  Message,
+  PeerProgressStatus,
+  RaftEvent,
+  RaftStatus,
+} from "../../raft/index.ts";
 
 /**
  * Checks the invariants of one core from its start to its crash. The tests and the simulator call

@@ -18,7 +18,8 @@ import {
 import type { Received } from "../wire/method.ts";
 import { CallQueue } from "../wire/ports/call-queue.ts";
 import * as admin from "./admin.ts";
-import { append, appendStream, delayLimit } from "./append.ts";
+import { appendStream } from "./append-stream.ts";
+import { append } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
 import { getStream } from "./get-stream.ts";
@@ -28,7 +29,7 @@ import { addPartitions, createLog, deleteLog, listLogs, resolveLog } from "./log
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
 import { PendingAppends } from "./pending-appends.ts";
-import { changeQueue, deleteQueue, dropJobs, queues, retryJobs } from "./queues.ts";
+import { changeQueue, delayLimit, deleteQueue, dropJobs, queues, retryJobs } from "./queues.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
 import { ReaderBudget } from "./reader-budget.ts";
 import { ServedLogs } from "./served-logs.ts";

@@ -12,6 +12,7 @@ import type { QueueStatus, SourceReader } from "../runtime/replica/features/queu
 import type { ServerCall } from "../wire/call-network.ts";
 import type {
   ChangeQueueRequest,
+  DelayLimitResponse,
   DeleteQueueRequest,
   DropJobsRequest,
   QueuesRequest,
@@ -190,4 +191,14 @@ function checkJobs(offsets: readonly number[], selects: boolean, hint: string): 
   if (offsets.length === 0 && !selects) {
     throw new LogError("INVALID_ARGUMENT", "the request names no job", { hint });
   }
+}
+
+/**
+ * Handles `DelayLimit`, which asks how long a job can be delayed before retention may delete its
+ * record. Followers answer too.
+ */
+export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
+  const { queues } = log.replica();
+  const keptMs = await queues.delayLimitMs();
+  return { keptMs, nowMs: queues.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
 }

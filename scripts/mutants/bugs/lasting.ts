@@ -37,7 +37,7 @@ export const LASTING_BUGS: readonly Mutant[] = [
     breaks: "After an overload, all appends of a producer time out.",
     edits: [
       {
-        file: "service/append.ts",
+        file: "service/append-stream.ts",
         find: "if (pending.full) pending.whenRoom",
         replace: "if (pending.full && !this.#isPaused) pending.whenRoom",
       },

@@ -165,7 +165,7 @@ export class LocalLog implements LogApi {
   }
 
   get lagMs(): number | undefined {
-    return this.#replica?.messages.lagMs;
+    return this.#replica?.messages.lag.ms;
   }
 
   /** Undefined until the log is recovered. */

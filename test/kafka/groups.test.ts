@@ -352,7 +352,7 @@ describe("Kafka groups", () => {
     // Fake the leader's count of positions, which is much faster than filling the table.
     const positions = MAX_KAFKA_POSITIONS * NEW_GROUPS_SHARE - 302;
     const { proposals, state } = (await cluster.leader()).defaultLog.replica();
-    for (const { kafkaUsage } of [proposals.stampedCursors, state.cursors]) {
+    for (const { kafkaUsage } of [proposals.admission.cursors, state.cursors]) {
       kafkaUsage.sources.set("others", { positions, nameBytes: 0 });
     }
     const logs = Array.from({ length: 300 }, (_, at) => `${at + 9}-${"0".repeat(16)}`);

@@ -70,7 +70,7 @@ export const CONSENSUS_BUGS: readonly Mutant[] = [
     breaks: "An acknowledged record is lost with its leader.",
     edits: [
       {
-        file: "runtime/replica/appends/proposals.ts",
+        file: "runtime/replica/appends/stamper.ts",
         find: "this.#queue.stamped(settle, index, baseOffset)",
         replace: "settle?.({ index, term: last.term, offset: baseOffset })",
       },

@@ -60,7 +60,7 @@ export const KAFKA_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/replica/features/cursors/kafka-groups.ts",
-        find: "await this.#proposals.changeCursors(() => []);\n    return cursorsOf(",
+        find: "await this.#changes.propose(() => []);\n    return cursorsOf(",
         replace: "return cursorsOf(",
       },
     ],

@@ -285,7 +285,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "One clock that is wrong for seconds makes timestamps useless for years.",
     edits: [
       {
-        file: "runtime/replica/appends/proposals.ts",
+        file: "runtime/replica/appends/stamper.ts",
         find: 'accepted[0]?.type === "noop" ? time.nowMs(timestamp)',
         replace: "true ? this.#context.clock.wallMs()",
       },
@@ -330,7 +330,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "Who has both records learns how they differ, and can forge others.",
     edits: [
       {
-        file: "runtime/replica/appends/proposals.ts",
+        file: "runtime/replica/features/encryption/leader-key.ts",
         find: "    this.#encryptor = undefined;\n",
         replace: "",
       },

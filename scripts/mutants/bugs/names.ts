@@ -95,7 +95,7 @@ export const NAME_BUGS: readonly Mutant[] = [
       {
         file: "runtime/replica/appends/proposals.ts",
         find: "    let group = emptyGroup();",
-        replace: "    this.#admission.begin();\n    let group = emptyGroup();",
+        replace: "    this.admission.begin();\n    let group = emptyGroup();",
       },
     ],
     simulation: NAMES,

@@ -56,33 +56,25 @@ export class Effects implements Sender {
   run(effect: Effect, payload: EventPayload): void {
     const { leader, validation, fail } = this.#context;
     switch (effect.type) {
+      // The rules of Figure 2 in the Raft paper.
       case "persistHardState":
         return this.#persistHardState(effect);
       case "truncateSuffix":
         return this.#truncateSuffix(effect);
       case "appendEntries":
         return this.#appendEntries(effect, payload);
-      case "send":
-        return this.#send(effect);
-      case "refuseMessage":
-        return this.#refuseMessage(effect, payload);
-      case "confirmTerm":
-        return this.#parts.messages.confirmations.confirmTerm(effect.peer, effect.term);
       case "sendEntries":
         return this.#sendEntries(effect);
-      case "sendSnapshot":
-        return this.#parts.snapshotSender.send(effect);
-      case "installSnapshot":
-        return this.#parts.snapshotReceiver.install(effect);
-      case "discardSnapshot":
-        return this.#parts.snapshotReceiver.discard();
+      case "send":
+        return this.#send(effect);
       case "commit":
         return this.#commit(effect);
-      case "membersChanged":
-        return this.#membersChanged(effect);
-      case "peerForgot":
-        validation.marks.provenForgetful(effect.peer, effect.matchIndex).catch(fail);
-        return;
+      case "stateChanged":
+        return this.#stateChanged(effect);
+      case "setDeadline":
+        return this.#deadline.set(effect.atMs);
+
+      // Answers to those who have asked the core for something.
       case "rejectProposals":
         return this.#parts.proposals.rejected(payload.group ?? [], effect.from, effect.reason);
       case "readReady":
@@ -91,10 +83,27 @@ export class Effects implements Sender {
         return this.#parts.reader.gate.rejected(effect.requestId, leader.refusal(effect.reason));
       case "transferFailed":
         return this.#parts.transfer.failed(effect.reason);
-      case "stateChanged":
-        return this.#stateChanged(effect);
-      case "setDeadline":
-        return this.#deadline.set(effect.atMs);
+
+      // Snapshots and changes of the members.
+      case "sendSnapshot":
+        return this.#parts.snapshotSender.send(effect);
+      case "installSnapshot":
+        return this.#parts.snapshotReceiver.install(effect);
+      case "discardSnapshot":
+        return this.#parts.snapshotReceiver.discard();
+      case "membersChanged":
+        return this.#membersChanged(effect);
+
+      // Guards against messages that cannot be true, and against disks that have lost data.
+      case "refuseMessage":
+        return this.#refuseMessage(effect, payload);
+      case "confirmTerm":
+        return this.#parts.messages.confirmations.confirmTerm(effect.peer, effect.term);
+      case "peerForgot":
+        validation.marks.provenForgetful(effect.peer, effect.matchIndex).catch(fail);
+        return;
+
+      // Idle logs, and the trace.
       case "rest":
         return this.#rest(effect);
       case "trace":
@@ -102,6 +111,29 @@ export class Effects implements Sender {
       default:
         return unreachable(effect);
     }
+  }
+
+  /** Saves the term and the vote. The core holds back its messages until they are on disk. */
+  #persistHardState({ hardState }: EffectOf<"persistHardState">): void {
+    const { core, directory, fail, failpoint } = this.#context;
+    const { currentTerm: term, votedFor } = hardState;
+    const persisted = (): void => {
+      if (votedFor !== undefined) failpoint?.("vote.saved", { term, votedFor });
+      core.post({ type: "hardStatePersisted", hardState });
+    };
+    directory.hardState.update(hardState).then(persisted, fail);
+  }
+
+  /** Deletes a follower's entries that conflict with those of its leader. */
+  #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {
+    const { core, log, progress, unrepaired } = this.#context;
+    progress.truncating(from, log.tail.last.index);
+    log.truncateSuffix(from);
+    this.#applier.truncated(from);
+    progress.truncated(from);
+
+    // A corrupt entry may have been among them.
+    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
   }
 
   /**
@@ -116,7 +148,7 @@ export class Effects implements Sender {
     const frames =
       effect.source === "leader"
         ? newFrames(effect.first, received)
-        : this.#parts.proposals.stamp(effect, group);
+        : this.#parts.proposals.stamper.stamp(effect, group);
 
     this.#context.progress.appending(frames, effect.source !== "leader");
     this.#applier.appending(frames);
@@ -175,28 +207,11 @@ export class Effects implements Sender {
       leaderCommit,
       readRound,
     };
-    const traced = this.#context.progress.spans.between(prev.index, run.last.index);
+    const traced = this.#context.progress.traceContexts(prev.index, run.last.index);
     this.#sendMessage(to, { message, frames: run.chunks, prevChain: run.prevChain, traced }, run);
 
     const sharesLink = budgets.busyLogs.isAnotherInUse(logRef);
     core.post({ type: "sent", to, term, last: run.last.index, bytes: run.byteLength, sharesLink });
-  }
-
-  #commit({ index, term }: EffectOf<"commit">): void {
-    this.#context.progress.committed(index, term);
-    this.#context.log.committed(index);
-    this.#applier.commit(index, term);
-  }
-
-  stop(): void {
-    this.#deadline.stop();
-    this.#timeouts.stop();
-    this.#context.budgets.inflight.leave(this);
-  }
-
-  inflightBytes(peer: NodeId): number {
-    const progress = this.#context.core.status().peers.find((one) => one.peer === peer);
-    return (progress?.inflightBytes ?? 0) + (this.#reading.get(peer) ?? 0);
   }
 
   /**
@@ -211,56 +226,28 @@ export class Effects implements Sender {
   }
 
   #sendMessage(to: NodeId, message: PeerMessage, run?: FrameRun): void {
-    const { core, metrics, tracer, transport } = this.#context;
-    if (tracer.isWatched) tracer.sent(to, message.message, core.status(), run);
-    metrics.peers.sent(to, message);
+    const { core, progress, transport } = this.#context;
+    progress.sending(to, message, core, run);
     transport.send(to, message);
   }
 
-  #refuseMessage(
-    { conflict, from, reason }: EffectOf<"refuseMessage">,
-    payload: EventPayload,
-  ): void {
-    // The connection to a real leader stays open, because the other logs share it.
-    if (conflict !== undefined && conflictOf(this.#context) !== undefined) return;
-    if (conflict !== undefined) this.#parts.messages.confirmations.confirmConflict(from, conflict);
-    payload.refused?.(reason);
+  /** The log may now seal full segments, and the applier has the appends acknowledged. */
+  #commit({ index, term }: EffectOf<"commit">): void {
+    const { log, progress } = this.#context;
+    progress.committed(index, term);
+    log.committed(index);
+
+    progress.applying(index);
+    this.#applier.commit(index, term);
   }
 
-  #trace(effect: EffectOf<"trace">): void {
-    const { core, failpoint, tracer } = this.#context;
-    tracer.add(effect);
-    if (effect.event === "election.won") {
-      failpoint?.("election.won", { term: core.status().currentTerm });
-    }
+  #stateChanged({ role, term, leaderId }: EffectOf<"stateChanged">): void {
+    if (role !== "leader") this.#context.time.reset();
+    this.#context.tracer.term = term;
+    this.#context.leader.update(role, term, leaderId);
   }
 
-  #rest(effect: EffectOf<"rest">): void {
-    const { core, leader, rest } = this.#context;
-    this.#deadline.stop();
-    // The event only wakes the core. A deadline that is due follows, and may have to wait its turn.
-    rest.begin(effect, leader.role === "leader", () => core.post({ type: "woken" }));
-  }
-
-  #persistHardState({ hardState }: EffectOf<"persistHardState">): void {
-    const { core, directory, fail, failpoint } = this.#context;
-    const { currentTerm: term, votedFor } = hardState;
-    const persisted = (): void => {
-      if (votedFor !== undefined) failpoint?.("vote.saved", { term, votedFor });
-      core.post({ type: "hardStatePersisted", hardState });
-    };
-    directory.hardState.update(hardState).then(persisted, fail);
-  }
-
-  #truncateSuffix({ from }: EffectOf<"truncateSuffix">): void {
-    const { core, log, tracer, unrepaired } = this.#context;
-    tracer.trace("log.truncated", { from, lastIndex: log.tail.last.index });
-    log.truncateSuffix(from);
-    this.#applier.truncated(from);
-    this.#context.progress.moments?.truncated(from);
-    core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
-  }
-
+  /** Adopts the newest members in the log, and tells the core whose disks count. */
   #membersChanged({ index, membership }: EffectOf<"membersChanged">): void {
     const { core, members, nodeId, tracer, transport, validation } = this.#context;
     const { peers: before, membership: old } = members;
@@ -282,10 +269,42 @@ export class Effects implements Sender {
     }
   }
 
-  #stateChanged({ role, term, leaderId }: EffectOf<"stateChanged">): void {
-    if (role !== "leader") this.#context.time.reset();
-    this.#context.tracer.term = term;
-    this.#context.leader.update(role, term, leaderId);
+  #refuseMessage(
+    { conflict, from, reason }: EffectOf<"refuseMessage">,
+    payload: EventPayload,
+  ): void {
+    // The connection to a real leader stays open, because the other logs share it.
+    if (conflict !== undefined && conflictOf(this.#context) !== undefined) return;
+    if (conflict !== undefined) this.#parts.messages.confirmations.confirmConflict(from, conflict);
+    payload.refused?.(reason);
+  }
+
+  /** Stops the timer of an idle log, which then sends and expects no heartbeats. */
+  #rest(effect: EffectOf<"rest">): void {
+    const { core, leader, rest } = this.#context;
+    this.#deadline.stop();
+    // The event only wakes the core. A deadline that is due follows, and may have to wait its turn.
+    rest.begin(effect, leader.role === "leader", () => core.post({ type: "woken" }));
+  }
+
+  #trace(effect: EffectOf<"trace">): void {
+    const { core, failpoint, tracer } = this.#context;
+    tracer.add(effect);
+    if (effect.event === "election.won") {
+      failpoint?.("election.won", { term: core.status().currentTerm });
+    }
+  }
+
+  /** The bytes on their way to `peer`. All logs of the node share a limit on them. */
+  inflightBytes(peer: NodeId): number {
+    const progress = this.#context.core.status().peers.find((one) => one.peer === peer);
+    return (progress?.inflightBytes ?? 0) + (this.#reading.get(peer) ?? 0);
+  }
+
+  stop(): void {
+    this.#deadline.stop();
+    this.#timeouts.stop();
+    this.#context.budgets.inflight.leave(this);
   }
 }
 

@@ -4,6 +4,7 @@ import type { Message } from "../../raft/index.ts";
 import { byteLengthOf } from "../../storage/disk/file-system.ts";
 import type { PeerMessage } from "../../transport/peer-transport.ts";
 import { withLongerSegments } from "./checkpoints/large-state.ts";
+import { FollowerLag } from "./guards/follower-lag.ts";
 import { PeerConfirmations } from "./guards/peer-confirmations.ts";
 import { DivergenceError, receiveFrames } from "./received-frames.ts";
 import type { ReplicaContext } from "./replica-context.ts";
@@ -17,21 +18,15 @@ const TRACE_REFUSED_EVERY_MS = 1000;
 /** Receives the messages of other nodes, checks their contents and passes them to the core. */
 export class PeerMessages {
   readonly confirmations: PeerConfirmations;
+  readonly lag: FollowerLag;
   readonly #context: ReplicaContext;
   /** When a refused message of each peer was last traced. */
   readonly #refusedMs = new Map<NodeId, number>();
 
-  /** The leader's commit index, as this process first received it and as it last received it. */
-  readonly #leaderCommit = { first: 0, last: 0 };
-  /**
-   * A commit index that this node has heard of but not applied, and the time when it heard of it. A
-   * higher index is recorded only after this one has been applied.
-   */
-  #unappliedCommit = { index: 0, sinceMs: 0 };
-
   constructor(context: ReplicaContext) {
     this.#context = context;
     this.confirmations = new PeerConfirmations(context);
+    this.lag = new FollowerLag(context);
   }
 
   /**
@@ -44,7 +39,7 @@ export class PeerMessages {
     const { leader, rest } = this.#context;
     this.#heardOfTime(from, message);
     if (message.message.type === "AppendEntries" && message.message.term >= leader.term) {
-      this.#heardOfCommit(message.message.leaderCommit);
+      this.lag.heardOfCommit(message.message.leaderCommit);
     }
 
     // The message is dropped. The leader sends the entries again, as after any lost message.
@@ -52,36 +47,6 @@ export class PeerMessages {
     if (rest.isLateAnswer(from, message.message, leader.term)) return undefined;
 
     return this.#deliverWhenMarked(from, message);
-  }
-
-  #heardOfTime(from: NodeId, { clockMs, message }: PeerMessage): void {
-    if (clockMs === undefined) return;
-    if (message.type === "AppendEntries") this.#context.time.received(clockMs);
-    else this.#context.time.heard(from, clockMs);
-  }
-
-  #heardOfCommit(index: number): void {
-    const { clock, state } = this.#context;
-    this.#leaderCommit.last = index;
-    this.#leaderCommit.first ||= index;
-    // A lower index replaces a higher one. Otherwise, one message with a wrong, very high commit
-    // index would make this node seem to lag forever.
-    if (this.#unappliedCommit.index <= state.appliedIndex || index < this.#unappliedCommit.index) {
-      this.#unappliedCommit = { index, sinceMs: clock.nowMs() };
-    }
-  }
-
-  #hasRoomFor({ frames }: PeerMessage): boolean {
-    const { budgets, directory, logRef, state } = this.#context;
-    if (frames.length === 0) return true;
-    const bytes = byteLengthOf(frames);
-    if (!budgets.lowDisk.isLow) return budgets.lowDisk.mayReceive(logRef.id, bytes);
-    // Each segment ends with a checkpoint (a saved copy of the replicated state), which may be
-    // larger than a small segment. So count the space for checkpoints too.
-    const settings = state.settings && withLongerSegments(state.settings, state);
-    const segments = bytes / (settings?.segmentBytes ?? Infinity);
-    const checkpointBytes = directory.checkpoints.list().at(-1)?.bytes ?? 0;
-    return budgets.lowDisk.mayReceive(logRef.id, bytes, segments * checkpointBytes);
   }
 
   /**
@@ -106,6 +71,7 @@ export class PeerMessages {
     return refusal;
   }
 
+  /** Checks the frames of the message, if it has any, and gives it to the core. */
   #deliver(from: NodeId, message: PeerMessage): string | undefined {
     const { core, leader, log, fail } = this.#context;
     let refusal: string | undefined;
@@ -133,6 +99,25 @@ export class PeerMessages {
     return refusal;
   }
 
+  #heardOfTime(from: NodeId, { clockMs, message }: PeerMessage): void {
+    if (clockMs === undefined) return;
+    if (message.type === "AppendEntries") this.#context.time.received(clockMs);
+    else this.#context.time.heard(from, clockMs);
+  }
+
+  #hasRoomFor({ frames }: PeerMessage): boolean {
+    const { budgets, directory, logRef, state } = this.#context;
+    if (frames.length === 0) return true;
+    const bytes = byteLengthOf(frames);
+    if (!budgets.lowDisk.isLow) return budgets.lowDisk.mayReceive(logRef.id, bytes);
+    // Each segment ends with a checkpoint (a saved copy of the replicated state), which may be
+    // larger than a small segment. So count the space for checkpoints too.
+    const settings = state.settings && withLongerSegments(state.settings, state);
+    const segments = bytes / (settings?.segmentBytes ?? Infinity);
+    const checkpointBytes = directory.checkpoints.list().at(-1)?.bytes ?? 0;
+    return budgets.lowDisk.mayReceive(logRef.id, bytes, segments * checkpointBytes);
+  }
+
   #traceRefused(peer: NodeId, message: string, reason: string): void {
     const { clock, tracer } = this.#context;
     const nowMs = clock.nowMs();
@@ -140,25 +125,6 @@ export class PeerMessages {
     if (nowMs - lastMs < TRACE_REFUSED_EVERY_MS) return;
     this.#refusedMs.set(peer, nowMs);
     tracer.trace("peer.refused", { peer, message, reason });
-  }
-
-  /** The commit index that a leader has last sent. */
-  get leaderCommit(): number {
-    return this.#leaderCommit.last;
-  }
-
-  /** The time for which this node has known of a commit without being able to apply it. */
-  get lagMs(): number {
-    const { clock, state } = this.#context;
-    return state.appliedIndex < this.#unappliedCommit.index
-      ? clock.nowMs() - this.#unappliedCommit.sinceMs
-      : 0;
-  }
-
-  /** Whether this node has applied all entries that were committed when it started. */
-  get hasCaughtUp(): boolean {
-    const { first, last } = this.#leaderCommit;
-    return this.#context.state.appliedIndex >= Math.min(first, last);
   }
 }
 

@@ -391,8 +391,7 @@ export class Replica implements ReplicaApi {
   #leaderChanged(led: boolean): void {
     const leads = this.leader.role === "leader";
     if (led && !leads) {
-      this.#context.metrics.peers.steppedDown();
-      this.#context.progress.moments?.steppedDown();
+      this.#context.progress.steppedDown();
       this.#context.transport.closeStreams();
       this.snapshotSender.abort();
       this.retention.steppedDown();
@@ -412,9 +411,8 @@ export class Replica implements ReplicaApi {
    * trace.
    */
   #applied(index: LogIndex, term: Term | undefined): void {
-    const { core, leader, state, tracer, metrics } = this.#context;
-    tracer.detail("entry.applied", { index, ofTerm: term });
-    metrics.proposals.applied(index);
+    const { core, leader, progress, state } = this.#context;
+    progress.applied(index, term);
     if (term === leader.term) this.#endReplayIfCaughtUp();
 
     const isRevised = state.revision !== this.#revision;
@@ -469,11 +467,11 @@ export class Replica implements ReplicaApi {
   #endReplayIfCaughtUp(): void {
     const { leader, log, members, replay } = this.#context;
     // A node that was cut off passes through old members again, long after its start.
-    if (leader.role === "leader" || log.tail.last.index >= this.messages.leaderCommit) {
+    if (leader.role === "leader" || log.tail.last.index >= this.messages.lag.leaderCommit) {
       members.caughtUp();
     }
 
-    if (replay.isOver || (leader.role !== "leader" && !this.messages.hasCaughtUp)) return;
+    if (replay.isOver || (leader.role !== "leader" && !this.messages.lag.hasCaughtUp)) return;
     replay.isOver = true;
     this.#forgetRemovedDisks();
     this.#cleaner.wake();
@@ -568,7 +566,7 @@ export class Replica implements ReplicaApi {
     this.#noteMembership(state.configuration);
 
     if (!keepSuffix) this.#applier.reset();
-    if (!keepSuffix) this.#context.progress.moments?.truncated(0);
+    if (!keepSuffix) this.#context.progress.truncated(0);
     this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
 
     this.compactedKeys.applied();

@@ -1,16 +1,10 @@
-import { assert } from "../../../common/assert.ts";
 import type { LogIndex, Term } from "../../../common/brand.ts";
 import { copyError, LogError } from "../../../common/errors.ts";
-import type { FrameBlock, PayloadEncryptor } from "../../../common/frame.ts";
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
 import { deferred } from "../../../common/promises.ts";
-import type { Effect, EntryId, RejectReason } from "../../../raft/index.ts";
+import type { RejectReason } from "../../../raft/index.ts";
 import type { Control } from "../../../statemachine/control.ts";
-import type { CursorControl, CursorTable } from "../../../statemachine/cursors.ts";
-import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
-import { keyNamedIn } from "../features/encryption/encryption.ts";
-import { settingsInForce } from "../cluster-versions.ts";
-import { withLongerSegments } from "../checkpoints/large-state.ts";
+import { LeaderKey } from "../features/encryption/leader-key.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";
@@ -19,16 +13,11 @@ import { AppendQueue } from "./append-queue.ts";
 import type { KeyIndexes } from "./committed-keys.ts";
 import { LogInitializer } from "./log-initializer.ts";
 import { ProducerFences } from "./producer-fences.ts";
-import { checkReadable, membersEntry, newEntry, ownEntry, settleOf } from "./proposed-entries.ts";
+import { checkReadable, newEntry, ownEntries, settleOf } from "./proposed-entries.ts";
+import { Stamper } from "./stamper.ts";
 
 /** A group is full at this size. Its frames stay in memory until none of them is needed. */
 const GROUP_BYTES = MAX_APPEND_ENTRIES_BYTES;
-
-/**
- * The leader encrypts at most this much before other events get their turn. That takes up to about
- * ten milliseconds.
- */
-const ENCRYPTED_AT_ONCE = { entries: 1024, bytes: GROUP_BYTES } as const;
 
 /** An append that is answered without being written to the log. */
 interface AnsweredAppend {
@@ -57,14 +46,20 @@ export type MaintenanceEntry = Exclude<Control, { control: "settings" }> | "noop
 
 /**
  * Handles appends on the leader, from their arrival to their acknowledgement. Appends that arrive
- * together become one group. A new leader accepts no appends until its no-op is applied and the log
- * has settings. By then, all entries of earlier leaders are committed.
+ * together become one group, which shares a sync and a message to each follower. An ordinary append
+ * passes through the methods from `append` to `acknowledge`.
+ *
+ * A new leader accepts no appends until its no-op is applied and the log has settings. By then, all
+ * entries of earlier leaders are committed.
  */
 export class ProposalQueue {
+  /** Checks the few appends that have a condition or a named producer. */
+  readonly admission: Admission;
+  readonly stamper: Stamper;
   readonly #context: ReplicaContext;
   readonly #queue = new AppendQueue(MAX_UNCOMMITTED_BYTES);
   readonly #fences = new ProducerFences();
-  readonly #admission: Admission;
+  readonly #key: LeaderKey;
   readonly #beginning: LogInitializer;
   readonly #gate: ReadGate;
   /**
@@ -76,20 +71,18 @@ export class ProposalQueue {
     { from: number; error: LogError }
   >();
   #open = false;
-  /** The end of the last group of entries with which this node started a time period. */
-  #periodStart: EntryId | undefined;
   #paused = false;
   /** True while the first gathered append waits for the key index on the disk. */
   #isLoading = false;
-  /** Encrypts the records while this node leads. Undefined if the log has no key yet. */
-  #encryptor: PayloadEncryptor | undefined;
 
   /** @param gate confirms that this node still leads */
   constructor(context: ReplicaContext, gate: ReadGate, indexes: KeyIndexes) {
     this.#context = context;
-    this.#admission = new Admission(context, indexes, this.#fences);
+    this.admission = new Admission(context, indexes, this.#fences);
+    this.#key = new LeaderKey(context);
+    this.stamper = new Stamper(context, this.#queue, this.admission, this.#key);
     this.#beginning = new LogInitializer(context, {
-      propose: (entries, settle) => this.#proposeOwn(entries, settle),
+      propose: (entries, settle) => this.#propose(ownEntries(entries, settle)),
       retry: () => this.#tryOpen(),
     });
     this.#gate = gate;
@@ -131,8 +124,7 @@ export class ProposalQueue {
       group = emptyGroup();
     };
 
-    const isEncrypted = this.#encryptor !== undefined;
-    const taken = this.#queue.takeGathered(isEncrypted ? ENCRYPTED_AT_ONCE : undefined);
+    const taken = this.#queue.takeGathered(this.#key.limitPerTurn);
     for (const [at, append] of taken.entries()) {
       // When disks are full, the Raft core accepts a group of entries only if all of them help to
       // free space (`makesRoom`). So an entry that frees space is never grouped with one that does
@@ -140,8 +132,9 @@ export class ProposalQueue {
       const first = group.entries[0];
       if (first !== undefined && append.makesRoom !== first.makesRoom) proposeGroup();
 
+      // A condition on a key may have to wait for the disk.
       const asksKey = this.#open && append.expect?.lastKeyOffset !== undefined;
-      const loading = asksKey ? this.#admission.load(taken, at) : undefined;
+      const loading = asksKey ? this.admission.load(taken, at) : undefined;
       if (loading !== undefined) {
         this.#flushAfter(loading, taken.slice(at));
         return proposeGroup();
@@ -161,13 +154,13 @@ export class ProposalQueue {
     // its appends may have been refused, also in the group that was just proposed.
     const fenced = this.#fences.check(append.producer);
     if (fenced !== undefined) {
-      this.#context.metrics.proposals.failed(1, fenced.code);
+      this.#context.progress.failed(1, fenced);
       append.settle?.(fenced);
       return;
     }
 
     const answer = needsAdmission(append)
-      ? (group.checks ??= this.#admission.group(group.entries)).admit(append, group.records)
+      ? (group.checks ??= this.admission.group(group.entries)).admit(append, group.records)
       : undefined;
     if (answer !== undefined) {
       group.answers.push({ append, answer, after: group.entries.length });
@@ -187,11 +180,11 @@ export class ProposalQueue {
     const cut = this.#refusedSuffixes.get(entries);
     for (const { append, answer, after } of answers) {
       if (cut !== undefined && cut.from < after) this.#refuseForNow(append, cut.error);
-      else if (append.settle !== undefined) this.#answer(answer, append.settle);
+      else if (append.settle !== undefined) this.answerWithoutEntry(answer, append.settle);
     }
   }
 
-  /** Gives a group to the core. `Effects` then calls `stamp`, `rejected`, or both. */
+  /** Gives a group to the core. `Effects` then calls `Stamper.stamp`, `rejected`, or both. */
   #propose(group: readonly ProposedEntry[]): void {
     if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
     try {
@@ -205,50 +198,97 @@ export class ProposalQueue {
   }
 
   /**
-   * Makes the frames for entries that the core has accepted. These are proposals, or an entry of
-   * the core itself. To stamp an entry is to give it its index, term, offset and timestamp.
-   */
-  stamp(
-    { source, first, last }: Extract<Effect, { type: "appendEntries" }>,
-    group: readonly ProposedEntry[],
-  ): FrameBlock {
-    if (source === "proposals") this.#context.metrics.proposals.proposed(last.index);
-
-    const count = last.index - first + 1;
-    const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
-    const frames = stampBlock(
-      this.#context.log.tail,
-      withLongerSegments(settingsInForce(this.#context), this.#context.state),
-      last.term,
-      this.#stampMs(accepted, last),
-      accepted,
-      this.#encryptor,
-    );
-
-    this.#context.budgets.lowDisk.take(frames.bytes.length);
-    this.#admission.stamped(frames, accepted);
-    assert(frames.header(0).index === first, "the core and the log agree on the next index");
-
-    for (const [at, { onStamp, payload, settle, span, type }] of accepted.entries()) {
-      if (type === "control") this.#encryptWith(keyNamedIn(payload));
-      const { index, baseOffset, timestamp } = frames.header(at);
-      onStamp?.(timestamp);
-      this.#queue.stamped(settle, index, baseOffset);
-      if (span !== undefined) this.#context.progress.spans.add(index, span);
-    }
-
-    return frames;
-  }
-
-  /**
    * Acknowledges the appends up to the entry `index`, which was just applied and has the term
    * `ofTerm`.
    */
   acknowledge(index: LogIndex, ofTerm: Term | undefined): void {
     if (this.#queue.waiting === 0) return;
-    this.#context.tracer.detail("append.acknowledged", { upTo: index, ofTerm });
+    this.#context.progress.acknowledging(index, ofTerm);
     // This leader stamped all waiting appends, so they were committed in its term.
     this.#queue.acknowledge(index, this.#context.leader.term);
+  }
+
+  /** Called when the core refuses the entries of `group` from position `from` on. */
+  rejected(group: readonly ProposedEntry[], from: number, reason: RejectReason): void {
+    this.#context.progress.rejected(group.length - from, reason);
+    const { core, leader } = this.#context;
+    const error =
+      reason === "storageFull" ? leader.storageFull(core.status()) : leader.refusal(reason);
+    this.#refuseFrom(group, from, error);
+  }
+
+  #refuseFrom(group: readonly ProposedEntry[], from: number, error: LogError): void {
+    this.#refusedSuffixes.set(group, { from, error });
+    this.#context.progress.failed(group.length - from, error);
+    for (const append of group.slice(from)) this.#refuseForNow(append, error);
+  }
+
+  /** Refuses an append that its producer may send again. */
+  #refuseForNow({ producer, settle }: ProposedEntry, error: LogError): void {
+    // Later appends of the same producer may be waiting already. Refuse those too, so that they
+    // cannot overtake this one.
+    if (producer !== undefined) this.#fences.close(producer.id);
+    settle?.(error);
+  }
+
+  /** Begins to accept appends if the no-op of this term and the settings are applied. */
+  openSoon(): void {
+    if (this.#open || this.#context.leader.role !== "leader") return;
+    this.#context.scheduler.defer(() => this.#tryOpen());
+  }
+
+  #tryOpen(): void {
+    const { leader } = this.#context;
+    if (this.#open || leader.role !== "leader" || !this.#context.core.status().ready) return;
+    if (this.#context.state.settings === undefined) return this.#beginning.begin();
+    if (!this.#key.adopt()) return;
+
+    this.#open = true;
+    this.admission.begin();
+    this.#context.tracer.trace("leader.ready", {
+      highWatermark: this.#context.state.highWatermark,
+    });
+    leader.ready();
+    this.#flush();
+  }
+
+  /**
+   * Called at every change of role, term or leader.
+   * @param led whether this node was the leader before
+   */
+  leaderChanged(led: boolean): void {
+    const { leader } = this.#context;
+    const lost = leader.lostEntry;
+    if (lost !== undefined && this.pending > 0) this.#abandon(withUnknownOutcome(lost), lost);
+    if (leader.role === "leader") return;
+    this.#open = false;
+    this.#beginning.steppedDown();
+    this.#key.steppedDown();
+    this.#fences.clear();
+    if (led) this.#abandon(leader.lost(), leader.refusal());
+  }
+
+  close(error: LogError): void {
+    this.#open = false;
+    this.#abandon(withUnknownOutcome(error), error);
+  }
+
+  #abandon(unknown: LogError, failed: LogError): void {
+    const { progress } = this.#context;
+    progress.lost(this.#queue.waiting);
+    progress.failed(this.#queue.gathered, failed);
+    this.#queue.abandon(unknown, failed);
+    progress.abandoned();
+  }
+
+  /** Keeps new appends waiting, while the leadership is transferred. */
+  pause(): void {
+    this.#paused = true;
+  }
+
+  resume(): void {
+    this.#paused = false;
+    this.#context.scheduler.defer(() => this.#flush());
   }
 
   /** Whether this node leads and accepts appends. */
@@ -256,18 +296,9 @@ export class ProposalQueue {
     return this.#open;
   }
 
-  /** Whether the log's time has jumped, and the entry that says so is not applied yet. */
-  get isStartingPeriod(): boolean {
-    const { leader, state } = this.#context;
-    return this.#periodStart?.term === leader.term && state.appliedIndex < this.#periodStart.index;
-  }
-
-  /**
-   * On the leader, the named producers and consumer groups as they will be once all appended
-   * entries are applied.
-   */
-  get stampedCursors(): CursorTable {
-    return this.#admission.cursors;
+  /** Whether new appends wait, because the leadership is being transferred. */
+  get paused(): boolean {
+    return this.#paused;
   }
 
   /** The number of appends that are not acknowledged yet. */
@@ -288,19 +319,6 @@ export class ProposalQueue {
   }
 
   /**
-   * Accepts only this epoch of the producer from now on. The returned `barrier` is the log's next
-   * offset. A producer that reconnects looks below it for its unacknowledged appends.
-   * @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED
-   */
-  openProducer(id: number, epoch: number): ProducerOpened {
-    const { leader } = this.#context;
-    if (!this.#open || leader.stoppedBy !== undefined) throw leader.refusal();
-    this.#admission.checkEpoch(id, epoch);
-    this.#fences.open(id, epoch);
-    return { term: this.#context.leader.term, barrier: this.#context.log.tail.nextOffset };
-  }
-
-  /**
    * Appends these entries as one group, and resolves with the place of the last one once it is
    * applied. Entries that help to free space are accepted on full disks, too. Only a leader that
    * accepts appends accepts this call.
@@ -308,146 +326,21 @@ export class ProposalQueue {
   appendMaintenance(entries: readonly MaintenanceEntry[]): Promise<AppendAck> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
     const done = deferred<AppendAck>();
-    this.#proposeOwn(entries, settleOf(done));
+    this.#propose(ownEntries(entries, settleOf(done)));
     return done.promise;
   }
 
   /**
-   * Changes the named producers and groups. `decide` receives the table as it is after all stamped
-   * entries. Resolves with the place of the last new entry once it is applied. Without new entries,
-   * it resolves when the stamped ones are applied and a majority has confirmed this leader. Only
-   * the leader accepts this call.
+   * Accepts only this epoch of the producer from now on. The returned `barrier` is the log's next
+   * offset. A producer that reconnects looks below it for its unacknowledged appends.
+   * @throws LogError NOT_LEADER | NO_QUORUM | UNAVAILABLE | PRODUCER_FENCED
    */
-  changeCursors(decide: (cursors: CursorTable) => readonly CursorControl[]): Promise<AppendAck> {
-    const changed = deferred<AppendAck>();
-    // The core is idle in a deferred task, so nothing is stamped between the decision and its
-    // entry.
-    this.#context.scheduler.defer(() => {
-      if (!this.#open) return changed.reject(this.#context.leader.refusal());
-      if (this.#paused) return changed.reject(this.#context.leader.refusal("transferring"));
-
-      try {
-        const entries = decide(this.#admission.cursors);
-        if (entries.length > 0) return this.#proposeOwn(entries, settleOf(changed));
-        const { last, nextOffset } = this.#context.log.tail;
-        const end = { ...last, offset: nextOffset };
-        this.#answer(() => end, settleOf(changed));
-      } catch (thrown) {
-        changed.reject(LogError.from(thrown));
-      }
-    });
-    return changed.promise;
-  }
-
-  /** Everything that is stamped from now on is encrypted with this key. */
-  #encryptWith(keyId: string | undefined): void {
-    const { encryption, random } = this.#context;
-    if (keyId !== undefined) this.#encryptor = encryption?.encryptor(keyId, random);
-  }
-
-  #coresEntry(source: "noop" | "endOfChange" | "leader"): ProposedEntry {
-    if (source === "noop") return ownEntry("noop", undefined);
-    return membersEntry(this.#context.core.status().configuration.membership, undefined);
-  }
-
-  /** Called when the core refuses the entries of `group` from position `from` on. */
-  rejected(group: readonly ProposedEntry[], from: number, reason: RejectReason): void {
-    this.#context.tracer.detail("append.rejected", { count: group.length - from, reason });
-    const { core, leader } = this.#context;
-    const error =
-      reason === "storageFull" ? leader.storageFull(core.status()) : leader.refusal(reason);
-    this.#refuseFrom(group, from, error);
-  }
-
-  #refuseFrom(group: readonly ProposedEntry[], from: number, error: LogError): void {
-    this.#refusedSuffixes.set(group, { from, error });
-    this.#context.metrics.proposals.failed(group.length - from, error.code);
-    for (const append of group.slice(from)) this.#refuseForNow(append, error);
-  }
-
-  /** Refuses an append that its producer may send again. */
-  #refuseForNow({ producer, settle }: ProposedEntry, error: LogError): void {
-    // Later appends of the same producer may be waiting already. Refuse those too, so that they
-    // cannot overtake this one.
-    if (producer !== undefined) this.#fences.close(producer.id);
-    settle?.(error);
-  }
-
-  /**
-   * Called at every change of role, term or leader.
-   * @param led whether this node was the leader before
-   */
-  leaderChanged(led: boolean): void {
+  openProducer(id: number, epoch: number): ProducerOpened {
     const { leader } = this.#context;
-    const lost = leader.lostEntry;
-    if (lost !== undefined && this.pending > 0) this.#abandon(withUnknownOutcome(lost), lost);
-    if (leader.role === "leader") return;
-    this.#open = false;
-    this.#beginning.steppedDown();
-    this.#encryptor = undefined;
-    this.#fences.clear();
-    if (led) this.#abandon(leader.lost(), leader.refusal());
-  }
-
-  /** Keeps new appends waiting, while the leadership is transferred. */
-  pause(): void {
-    this.#paused = true;
-  }
-
-  resume(): void {
-    this.#paused = false;
-    this.#context.scheduler.defer(() => this.#flush());
-  }
-
-  /** Begins to accept appends if the no-op of this term and the settings are applied. */
-  openSoon(): void {
-    if (this.#open || this.#context.leader.role !== "leader") return;
-    this.#context.scheduler.defer(() => this.#tryOpen());
-  }
-
-  close(error: LogError): void {
-    this.#open = false;
-    this.#abandon(withUnknownOutcome(error), error);
-  }
-
-  #abandon(unknown: LogError, failed: LogError): void {
-    this.#context.metrics.proposals.lost(this.#queue.waiting);
-    this.#context.metrics.proposals.failed(this.#queue.gathered, failed.code);
-    this.#queue.abandon(unknown, failed);
-    this.#context.progress.spans.clear();
-  }
-
-  #tryOpen(): void {
-    const { leader } = this.#context;
-    if (this.#open || leader.role !== "leader" || !this.#context.core.status().ready) return;
-    if (this.#context.state.settings === undefined) return this.#beginning.begin();
-
-    const keyId = this.#context.state.encryptionKeys.at(-1)?.keyId;
-    // A node that lacks the key is about to halt. Until then it must not write plain records.
-    if (keyId !== undefined && !this.#context.encryption?.keyIds.includes(keyId)) return;
-    // The encryptor exists already if this leader has stamped an entry that names the key.
-    if (this.#encryptor === undefined) this.#encryptWith(keyId);
-
-    this.#open = true;
-    this.#admission.begin();
-    this.#context.tracer.trace("leader.ready", {
-      highWatermark: this.#context.state.highWatermark,
-    });
-    leader.ready();
-    this.#flush();
-  }
-
-  /** Keeps `appends` and all later ones waiting, so that none overtakes another. */
-  #flushAfter(loading: Promise<void>, appends: readonly ProposedEntry[]): void {
-    const { fail, scheduler } = this.#context;
-    this.#queue.putBack(appends);
-    this.#isLoading = true;
-    const resume = () => {
-      this.#isLoading = false;
-      this.#flush();
-      if (!this.#isLoading) this.#admission.unload();
-    };
-    loading.then(() => scheduler.defer(resume), fail);
+    if (!this.#open || leader.stoppedBy !== undefined) throw leader.refusal();
+    this.admission.checkEpoch(id, epoch);
+    this.#fences.open(id, epoch);
+    return { term: this.#context.leader.term, barrier: this.#context.log.tail.nextOffset };
   }
 
   /**
@@ -455,7 +348,7 @@ export class ProposalQueue {
    * committed and a majority has confirmed this leader. Until then those entries may still be lost,
    * and another leader may have written more.
    */
-  #answer(answer: DeferredAnswer, settle: AppendCallback): void {
+  answerWithoutEntry(answer: DeferredAnswer, settle: AppendCallback): void {
     const { leader, log, state } = this.#context;
     const lost = () => {
       const result = answer();
@@ -470,24 +363,17 @@ export class ProposalQueue {
     this.#queue.stamped(committed, index, log.tail.nextOffset);
   }
 
-  /** Proposes entries of the leader as one group. `settle` receives the outcome of the last one. */
-  #proposeOwn(entries: readonly (Control | "noop")[], settle: AppendCallback): void {
-    const last = entries.length - 1;
-    this.#propose(entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined)));
-  }
-
-  #stampMs(accepted: readonly ProposedEntry[], last: EntryId): number {
-    const { time, log } = this.#context;
-    const { timestamp } = log.tail;
-    for (const { type, payload } of accepted) {
-      if (!isTimePeriod(type, payload)) continue;
-      this.#periodStart = last;
-      return time.startPeriod();
-    }
-    // A client of a port may append while `open` still finishes the work of the previous run.
-    if (time.isBeforeDowntime && accepted.some(({ type }) => type === "data")) time.skipDowntime();
-    // A no-op holds no record, so it needs none of the bookkeeping that `stampMs` does for records.
-    return accepted[0]?.type === "noop" ? time.nowMs(timestamp) : time.stampMs(timestamp);
+  /** Keeps `appends` and all later ones waiting, so that none overtakes another. */
+  #flushAfter(loading: Promise<void>, appends: readonly ProposedEntry[]): void {
+    const { fail, scheduler } = this.#context;
+    this.#queue.putBack(appends);
+    this.#isLoading = true;
+    const resume = () => {
+      this.#isLoading = false;
+      this.#flush();
+      if (!this.#isLoading) this.admission.unload();
+    };
+    loading.then(() => scheduler.defer(resume), fail);
   }
 }
 

@@ -45,6 +45,15 @@ export function ownEntry(
   return newEntry("control", batch, settle, spaceFor(entry));
 }
 
+/** Returns a group of the leader's own entries. `settle` receives the outcome of the last one. */
+export function ownEntries(
+  entries: readonly (Control | "noop")[],
+  settle: AppendCallback,
+): readonly ProposedEntry[] {
+  const last = entries.length - 1;
+  return entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined));
+}
+
 export function settleOf(outcome: Deferred<AppendAck>): AppendCallback {
   return (result) => {
     if (result instanceof LogError) outcome.reject(result);

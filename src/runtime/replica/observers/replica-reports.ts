@@ -121,8 +121,8 @@ export class ReplicaReports {
   get behind(): string | undefined {
     const { diskStall } = this.#parts.core;
     if (diskStall !== undefined || this.#context.leader.role === "leader") return diskStall;
-    const lacks = this.#parts.messages.leaderCommit - this.#context.state.appliedIndex;
-    const isBehind = lacks > MAX_LAG_ENTRIES || !this.#parts.messages.hasCaughtUp;
+    const lacks = this.#parts.messages.lag.leaderCommit - this.#context.state.appliedIndex;
+    const isBehind = lacks > MAX_LAG_ENTRIES || !this.#parts.messages.lag.hasCaughtUp;
     return this.standstill ?? (isBehind ? `it lacks ${lacks} committed entries` : undefined);
   }
 
@@ -132,7 +132,7 @@ export class ReplicaReports {
     // Returning a reason makes this node refuse reads, so return one only if the node is behind the
     // leader's commit index. If the disks of all nodes are full, nothing new is committed and no
     // node falls behind. The nodes then keep serving, so that a client can trim the log.
-    if (this.#parts.messages.leaderCommit <= this.#context.state.appliedIndex) return undefined;
+    if (this.#parts.messages.lag.leaderCommit <= this.#context.state.appliedIndex) return undefined;
     return this.#isDiskFull ? "its disk is too full to take entries" : this.#parts.core.diskStall;
   }
 

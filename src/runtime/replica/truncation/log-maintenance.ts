@@ -167,7 +167,7 @@ export class LogMaintenance {
     if (this.#context.state.settings === undefined || this.#settings.areChanging) return false;
     if (this.#settings.differFromTopic) return false;
     // Until the state knows of a jump of the clocks, the jump would count as age.
-    return !this.#proposals.isStartingPeriod;
+    return !this.#proposals.stamper.isStartingPeriod;
   }
 
   retentionInput(): RetentionInput {

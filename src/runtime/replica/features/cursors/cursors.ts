@@ -40,6 +40,7 @@ import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
 import { LagTimestamps } from "./lag-timestamps.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
+import { CursorChanges } from "./cursor-changes.ts";
 
 /**
  * A group with unread records is reported as unattended after this long without a member. A
@@ -55,6 +56,7 @@ export class Cursors implements CursorsApi {
   readonly kafkaGroups: KafkaGroups;
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
+  readonly #changes: CursorChanges;
   readonly #gate: ReadGate;
   readonly #consumers: StoredConsumers;
   readonly #groups = new Map<string, GroupCoordinator>();
@@ -74,6 +76,7 @@ export class Cursors implements CursorsApi {
   ) {
     this.#context = context;
     this.#proposals = proposals;
+    this.#changes = new CursorChanges(context, proposals);
     this.#gate = gate;
     this.#consumers = consumers;
     this.#unread = new LagTimestamps(context);
@@ -87,7 +90,7 @@ export class Cursors implements CursorsApi {
     if (!isCounted) throw new LogError("INVALID_ARGUMENT", "the position is too large");
 
     const { first = 0, firstMayRise = false, next, source } = opening;
-    const position = this.#proposals.stampedCursors.find(kind, hash);
+    const position = this.#changes.stamped.find(kind, hash);
     const offset = next ?? position?.next ?? first;
     const held = kind === "group" && needsHold(position, offset) ? [{ source, offset }] : [];
 
@@ -95,7 +98,7 @@ export class Cursors implements CursorsApi {
       if (next !== undefined) checkKept(name, next, start);
       // Fail if another member has created the group while this call was waiting. If this older
       // call went on, it would fence that member.
-      else if (this.#proposals.stampedCursors.find(kind, hash) !== position) {
+      else if (this.#changes.stamped.find(kind, hash) !== position) {
         throw new LogError("UNAVAILABLE", `the group ${name} was created meanwhile`, {
           hint: "join again",
         });
@@ -111,7 +114,7 @@ export class Cursors implements CursorsApi {
   async #open(kind: CursorKind, name: string, opening: CursorOpening): Promise<CursorOpened> {
     const hash = hashOf(kind, name);
     let opened: OpenedCursor | undefined;
-    const { offset, term } = await this.#proposals.changeCursors((cursors) => {
+    const { offset, term } = await this.#changes.propose((cursors) => {
       const known = cursors.find(kind, hash);
       const { first = 0, observes = false, resumes = false, source } = opening;
       const holder = opening.holder ?? (source === undefined ? 0 : groupHolder(known, observes));
@@ -133,7 +136,7 @@ export class Cursors implements CursorsApi {
   }
 
   async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
-    const group = this.#proposals.stampedCursors.get(id);
+    const group = this.#changes.stamped.get(id);
     if (!mayGoBack || group?.epoch !== epoch || !needsHold(group, next)) {
       return this.#move(id, epoch, next, mayGoBack);
     }
@@ -148,7 +151,7 @@ export class Cursors implements CursorsApi {
     // A leader that was replaced without noticing it may lack records that the member has read.
     if (isBounded && next > log.tail.nextOffset) await this.#gate.pass();
 
-    await this.#proposals.changeCursors((cursors) => {
+    await this.#changes.propose((cursors) => {
       const name = cursors.get(id);
       if (name?.epoch !== epoch) throw replaced();
       // A seek may have put the group beyond the end.
@@ -164,7 +167,7 @@ export class Cursors implements CursorsApi {
   }
 
   async forget(kind: CursorKind, name: string): Promise<void> {
-    await this.#proposals.changeCursors((cursors) => {
+    await this.#changes.propose((cursors) => {
       const known = cursors.find(kind, hashOf(kind, name));
       if (known === undefined) throw unknownName(kind, name);
       return [{ control: "forget", id: known.id }];
@@ -222,7 +225,7 @@ export class Cursors implements CursorsApi {
   }
 
   stamped(id: number): StampedCursor | undefined {
-    const cursor = this.#proposals.open ? this.#proposals.stampedCursors.get(id) : undefined;
+    const cursor = this.#proposals.open ? this.#changes.stamped.get(id) : undefined;
     return cursor && { kind: cursor.kind, source: cursor.source, observes: allowsObserver(cursor) };
   }
 

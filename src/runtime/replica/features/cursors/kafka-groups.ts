@@ -12,6 +12,7 @@ import {
 } from "../../../../statemachine/cursors.ts";
 import { endOfGeneration, type StoredText } from "../../../../statemachine/kafka-generations.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
+import { CursorChanges } from "./cursor-changes.ts";
 import { lackOfSpace } from "../../appends/proposed-entries.ts";
 import { needsHold, type StoredConsumers, type WantedHold } from "../holds/stored-consumers.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
@@ -63,6 +64,7 @@ const EXPIRY_BATCH = 256;
 export class KafkaGroups implements KafkaGroupsApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
+  readonly #changes: CursorChanges;
   readonly #consumers: StoredConsumers;
   /** The hashes of the groups whose positions were read since the last expiry. */
   readonly #read = new Set<string>();
@@ -71,12 +73,13 @@ export class KafkaGroups implements KafkaGroupsApi {
   constructor(context: ReplicaContext, proposals: ProposalQueue, consumers: StoredConsumers) {
     this.#context = context;
     this.#proposals = proposals;
+    this.#changes = new CursorChanges(context, proposals);
     this.#consumers = consumers;
   }
 
   async positions(group: string): Promise<readonly KafkaPosition[]> {
     for (const { hash } of cursorsOf(this.#context.state.cursors, group)) this.#read.add(hash);
-    await this.#proposals.changeCursors(() => []);
+    await this.#changes.propose(() => []);
     return cursorsOf(this.#context.state.cursors, group).map((cursor) => {
       const metadata = this.#metadataOf(cursor);
       if (metadata === undefined) return { ...positionOf(cursor), lacksKey: true };
@@ -85,7 +88,7 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   async all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>> {
-    await this.#proposals.changeCursors(() => []);
+    await this.#changes.propose(() => []);
 
     const { cursors } = this.#context.state;
     const groups = new Map<string, KafkaPosition[]>();
@@ -109,7 +112,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     const coordinator = this.#coordinator;
     const commit = async (some: typeof offsets): Promise<ReadonlyMap<LogId, CommitRefusal>> => {
       const refusals = new Map<LogId, CommitRefusal>();
-      await this.#proposals.changeCursors((cursors) => [
+      await this.#changes.propose((cursors) => [
         ...this.#rosterChanges(cursors, group, coordinator),
         ...this.#commitChanges(cursors, group, some, metadata, refusals),
       ]);
@@ -138,7 +141,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     held: readonly WantedHold[],
     change: (starts: readonly number[]) => Promise<T>,
   ): Promise<T> {
-    const own = () => cursorsOf(this.#proposals.stampedCursors, group);
+    const own = () => cursorsOf(this.#changes.stamped, group);
     return this.#consumers.whileTopicsHeld(held, own, change);
   }
 
@@ -151,7 +154,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     group: string,
     offsets: ReadonlyMap<LogId, number | undefined>,
   ): readonly WantedHold[] {
-    const own = cursorsOf(this.#proposals.stampedCursors, group);
+    const own = cursorsOf(this.#changes.stamped, group);
     return [...offsets].flatMap(([source, offset]) => {
       const known = own.find((one) => one.source === source);
       return offset !== undefined && needsHold(known, offset) ? [{ source, offset }] : [];
@@ -229,13 +232,11 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   async storeMembers(group: string): Promise<void> {
     const coordinator = this.#coordinator;
-    await this.#proposals.changeCursors((cursors) =>
-      this.#rosterChanges(cursors, group, coordinator),
-    );
+    await this.#changes.propose((cursors) => this.#rosterChanges(cursors, group, coordinator));
   }
 
   rosters(): readonly Roster[] {
-    return storedRosters(this.#context, this.#proposals.stampedCursors);
+    return storedRosters(this.#context, this.#changes.stamped);
   }
 
   /**
@@ -283,7 +284,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     await this.#whileHeld(group, held, ([start = 0]) => {
       checkKept(group, next, start);
       this.#coordinator?.reset(group);
-      return this.#proposals.changeCursors((cursors) => {
+      return this.#changes.propose((cursors) => {
         checkRoom(cursors);
         const known = knownIn(cursors);
         const opening = this.#open(group, { source, next }, cursors.lastEpoch, known);
@@ -294,7 +295,7 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   async forget(group: string): Promise<void> {
     if (cursorsOf(this.#context.state.cursors, group).length > 0) this.#coordinator?.reset(group);
-    await this.#proposals.changeCursors((cursors) => {
+    await this.#changes.propose((cursors) => {
       const own = cursorsOf(cursors, group);
       if (own.length === 0) throw unknownGroup(group);
       const deletions = own.flatMap((known) => this.#move(known, undefined));
@@ -307,14 +308,14 @@ export class KafkaGroups implements KafkaGroupsApi {
     const used = new Set([...this.#read, ...attended]);
     this.#read.clear();
 
-    const { stampedCursors } = this.#proposals;
+    const stampedCursors = this.#changes.stamped;
     // The log may still store a member list for a group that has no members, for example after a
     // failed write. Such lists are deleted.
     const leftOver = generationsOf(stampedCursors).filter(({ hash }) => !attended.has(hash));
     const ids = cursorsOf(stampedCursors).map(({ id }) => id);
 
     do {
-      await this.#proposals.changeCursors((cursors) => {
+      await this.#changes.propose((cursors) => {
         const ended = leftOver.filter((one) => cursors.generations.get(one.hash) === one);
         const part = ids.splice(0, EXPIRY_BATCH).flatMap((id) => cursors.get(id) ?? []);
         return [

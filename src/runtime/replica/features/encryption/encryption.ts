@@ -13,7 +13,7 @@ import {
 import { isDefaultLog } from "../../../../common/log-id.ts";
 import type { Scheduler } from "../../../../common/ports.ts";
 import { Sequencer } from "../../../../common/promises.ts";
-import { type Control, decodeControl } from "../../../../statemachine/control.ts";
+import type { Control } from "../../../../statemachine/control.ts";
 import type { KeyInForce } from "../../../../statemachine/log-state.ts";
 import type { PayloadCipher } from "../../../../storage/encryption/payload-cipher.ts";
 import type { FrameRun, SegmentStatus } from "../../../../storage/types.ts";
@@ -109,12 +109,6 @@ function keyAfter(
   if (last !== undefined && !ofDefault.includes(last) && !isNewer(last)) return undefined;
   if (present.some((known) => known.keyId === keyId)) return undefined;
   return { keyId, lackedBy: own.includes(keyId) ? [] : [nodeId] };
-}
-
-/** Returns the key for the records after this control entry, or undefined if it names none. */
-export function keyNamedIn(payload: Uint8Array): string | undefined {
-  const control = decodeControl(payload);
-  return control.control === "key" ? control.keyId : undefined;
 }
 
 /**

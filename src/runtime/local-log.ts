@@ -341,7 +341,7 @@ export class LocalLog implements LogApi {
         const wallMs = this.context.clock.wallMs();
         validation.called(theirs);
 
-        const isRemoved = this.#replica?.hasRemoved(nodeId) === true;
+        const isRemoved = this.#replica?.committedMembers.hasRemoved(nodeId) === true;
         const standing = isRemoved ? "removed" : validation.standing(theirs.identity);
         const { created = 0, logs = [] } = this.#replica?.state.catalogue ?? {};
         const ofLogs = created > 0 && { catalogue: { created, logs } };

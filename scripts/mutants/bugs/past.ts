@@ -11,7 +11,7 @@ export const PAST_BUGS: readonly Mutant[] = [
     breaks: "An older copy of a newer member's disk votes.",
     edits: [
       {
-        file: "runtime/replica/replica.ts",
+        file: "runtime/replica/members/committed-members.ts",
         find: "if (replay.isOver && state.configuration !== undefined)",
         replace: "if (replay !== undefined && state.configuration !== undefined)",
       },

@@ -54,7 +54,7 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "A node that waits to be added ends, as if it had been removed.",
     edits: [
       {
-        file: "runtime/replica/replica.ts",
+        file: "runtime/replica/members/committed-members.ts",
         find: "named.find((one) => one.nodeId === nodeId)?.diskId === diskId",
         replace: "named.some((one) => one.nodeId === nodeId)",
       },

@@ -1,46 +1,34 @@
 import type { LogIndex, NodeId, Term } from "../../common/brand.ts";
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import type { LogError } from "../../common/errors.ts";
-import { membersOf } from "../../common/membership.ts";
 import type { BatchRun } from "../../common/scene/scene.ts";
-import type { Configuration, LogTerms } from "../../raft/index.ts";
-import { decodeStateImage, type KeyInForce, type LogState } from "../../statemachine/log-state.ts";
+import type { LogTerms } from "../../raft/index.ts";
+import { decodeStateImage, type LogState } from "../../statemachine/log-state.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { Checkpoint } from "../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../transport/peer-transport.ts";
-import { Cursors } from "./features/cursors/cursors.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
 import type { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
-import { type HeaderCheck, headerCheckOf } from "./features/state-machine/embedded-state.ts";
-import { needKeys } from "./features/encryption/encryption.ts";
 import { settingsInForce } from "./cluster-versions.ts";
 import { EntryRepair } from "./repair/entry-repair.ts";
 import { Fitness } from "./guards/fitness.ts";
-import { KeyIndex } from "./features/key-index/key-index.ts";
-import { StoredConsumers } from "./features/holds/stored-consumers.ts";
-import { KeyRetirement } from "./features/encryption/key-retirement.ts";
 import { LeaderDuties } from "./appends/leader-duties.ts";
 import type { Leadership } from "./leadership.ts";
 import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
-import type { DueWorkApi, ReplicaApi } from "./replica-api.ts";
+import type { ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { Cleaner } from "./truncation/cleaner.ts";
 import { LogMaintenance } from "./truncation/log-maintenance.ts";
 import { MaintenanceCommands } from "./truncation/maintenance-commands.ts";
-import { PurgeDeadline } from "./features/compaction/purge-deadline.ts";
-import { Purges } from "./features/compaction/purges.ts";
-import { RemoteTier } from "./features/remote-storage/remote-tier.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./truncation/retention.ts";
 import { Rolls } from "./truncation/rolls.ts";
-import { StoppedState } from "./features/state-machine/stopped-state.ts";
 import { TransferPins } from "./truncation/transfer-pins.ts";
+import { Features } from "./features/features.ts";
+import { CommittedMembers } from "./members/committed-members.ts";
 import { MemberChanges } from "./members/member-changes.ts";
 import { LeadershipTransfer } from "./members/transfer.ts";
 import { PeerMessages } from "./peer-messages.ts";
-import { Queues } from "./features/queues/queues.ts";
-import { CompactedKeys } from "./features/compaction/compacted-keys.ts";
 import { LogReader } from "./reads/log-reader.ts";
 import type { Replay, ReplicaContext } from "./replica-context.ts";
 import { ReplicaReports } from "./observers/replica-reports.ts";
@@ -53,83 +41,58 @@ import { SnapshotSender } from "./snapshots/sender.ts";
 
 /**
  * One replicated log on this node: the consensus core, the log, and everything that connects them
- * with each other, with clients and with the replicas of the same log on other nodes.
+ * with each other, with clients and with the replicas of the same log on other nodes. This
+ * file has what a plain log needs. What a user can turn on is in `features/features.ts`.
  */
 export class Replica implements ReplicaApi {
   readonly core: CoreLoop;
   readonly leader: Leadership;
-  readonly rest: Rest;
   /** The state that follows from the applied entries. */
   readonly state: LogState;
   readonly messages: PeerMessages;
-  readonly proposals: ProposalQueue;
-  readonly checkHeaders: HeaderCheck | undefined;
-  readonly consumers: StoredConsumers;
-  readonly cursors: Cursors;
-  readonly queues: Queues;
-  readonly transfer: LeadershipTransfer;
-  readonly fitness: Fitness;
   readonly reader: LogReader;
-  readonly compactedKeys: CompactedKeys;
-  readonly keyIndex: KeyIndex;
+  readonly proposals: ProposalQueue;
   readonly settings: Settings;
   readonly duties: LeaderDuties;
   readonly rolls: Rolls;
-  readonly purges: Purges;
-  readonly stoppedState: StoppedState;
+  readonly cleaner: Cleaner;
   readonly retention: LogMaintenance;
   readonly maintenance: MaintenanceCommands;
-  readonly members: MemberChanges;
   readonly snapshotSender: SnapshotSender;
   readonly snapshotReceiver: SnapshotReceiver;
   readonly fileRepair: FileRepair;
   readonly fileServer: FileServer;
+  readonly transfer: LeadershipTransfer;
+  readonly members: MemberChanges;
+  readonly committedMembers: CommittedMembers;
+  readonly fitness: Fitness;
   readonly reports: ReplicaReports;
-  readonly dueWork: DueWorkApi = {
-    order: () => this.#orderDueWork(),
-    isOrdering: () =>
-      (this.leader.role === "leader" && !this.proposals.open && !this.leader.stoppedBy) ||
-      this.proposals.pending > 0 ||
-      this.purges.isOrdering ||
-      this.stoppedState.isSearching ||
-      this.settings.isCopying ||
-      this.#context.log.segments().at(-2)?.state === "closed",
-    skipDowntime: () => this.duties.skipDowntime(),
-    hasOverdue: () => this.retention.hasOverdue,
-    expireOverdue: () => this.retention.expireOverdue(),
-    isCleaning: () => this.#cleaner.isRunning || this.compactedKeys.delaysCompaction,
-    isMoving: () => this.#tier.isMoving,
-  };
+
+  readonly features: Features;
+  // The service and the node reach these features through the replica.
+  readonly checkHeaders: Features["checkHeaders"];
+  readonly compactedKeys: Features["compactedKeys"];
+  readonly keyIndex: Features["keyIndex"];
+  readonly consumers: Features["consumers"];
+  readonly cursors: Features["cursors"];
+  readonly queues: Features["queues"];
+  readonly dueWork: Features["dueWork"];
+  readonly rest: Rest;
+
   readonly #context: ReplicaContext;
   /**
    * The state that was restored from disk at startup. Its unapplied entries are left out, because
    * only the applier needs them.
    */
   readonly #restored: Omit<RestoredState, "changes">;
-  readonly #cleaner: Cleaner;
-  readonly #keyRetirement: KeyRetirement;
-  readonly #purgeDeadline: PurgeDeadline;
-  readonly #tier: RemoteTier;
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
   /** The revision of the state that the parts know. Undefined if they must read it again. */
   #revision: number | undefined;
-  /** The optional parts that need every applied entry at this revision. */
-  #recordWaiters: readonly { applied(): void }[] = [];
   #tracedSettings: LogSettings | undefined;
-  /** The newest committed configuration that the replica has acted on. */
-  #configuration: Configuration | undefined;
-  /** The id that this node's disk had when a committed entry last named it as a member. */
-  #memberDiskId: string | undefined;
   #followedVersion = 0;
-  /** The log's keys, as of the last check that this node has them all. */
-  #encryptionKeys: readonly KeyInForce[] | undefined;
-  #tracedKey: KeyInForce | undefined;
-  /** The corruption that was last traced as not repaired. */
-  #unrepaired: string | undefined;
   #onStateChange: (() => void) | undefined;
-  #mayRest = false;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
 
@@ -138,76 +101,67 @@ export class Replica implements ReplicaApi {
     this.#context = context;
     const { changes: _changes, ...kept } = restored;
     this.#restored = kept;
-    this.#tracedKey = restored.state.encryptionKeys.at(-1);
     this.core = core;
     this.leader = context.leader;
-    this.rest = context.rest;
     this.state = context.state;
 
+    // Reads, appends and the messages of peers.
     this.reader = new LogReader(context);
-    this.compactedKeys = new CompactedKeys(context, this.reader, () => this.#cleaner.wake());
-    this.keyIndex = new KeyIndex(context, this.reader);
-
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
-    this.checkHeaders = headerCheckOf(context.embedded);
-    this.consumers = new StoredConsumers(context, this.proposals, this.reader.gate, {
-      holdTaken: () => this.retention.checkSoon(),
-      needsSource: (id) => this.fitness.needsSource(id),
-    });
-    this.cursors = new Cursors(context, this.proposals, this.reader.gate, this.consumers);
-    this.transfer = new LeadershipTransfer(context, this.proposals);
-    this.queues = new Queues(context, this.proposals, this.reader.gate, this.consumers);
     this.messages = new PeerMessages(context);
-
     this.settings = new Settings(context, this.proposals);
-    this.#keyRetirement = new KeyRetirement(context, this.proposals);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
-    this.stoppedState = new StoppedState(context, this.reader, () => this.retention.checkSoon());
-    this.purges = new Purges(context, this.proposals, this.rolls);
 
+    const features = new Features(context, this);
+    this.features = features;
+    this.checkHeaders = features.checkHeaders;
+    this.compactedKeys = features.compactedKeys;
+    this.keyIndex = features.keyIndex;
+    this.consumers = features.consumers;
+    this.cursors = features.cursors;
+    this.queues = features.queues;
+    this.dueWork = features.dueWork;
+    this.rest = context.rest;
+
+    // Committed entries change the state, whose checkpoints let the log be truncated.
+    const { consumers, purges, stoppedState, tier } = features;
+    const { proposals, rolls, settings } = this;
+    const parts = { consumers, proposals, purges, rolls, settings, stoppedState };
     const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
-    const tier = new RemoteTier(context, this, () => this.#cleaner.wake());
-    this.#tier = tier;
-    this.#cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
-    this.#purgeDeadline = new PurgeDeadline(context, this.#cleaner);
-    this.#applier = new Applier(context, this.#cleaner.checkpointer, (index, term) =>
+    this.cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
+    this.retention = new LogMaintenance(context, parts, this.cleaner, tier);
+    this.#applier = new Applier(context, this.cleaner.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
 
-    this.#entryRepair = new EntryRepair(context, this.#applier, () => this.#followCorruption());
-    this.fileRepair = new FileRepair(context, this.#cleaner);
+    // Other nodes supply what is corrupt or missing.
+    this.#entryRepair = new EntryRepair(context, this.#applier, this.reader.gate);
+    this.fileRepair = new FileRepair(context, this.cleaner);
     this.fileServer = new FileServer(context);
     this.snapshotSender = new SnapshotSender(context, pins, this.fileRepair);
-    this.snapshotReceiver = new SnapshotReceiver(context, this.#cleaner, (checkpoint, keepSuffix) =>
+    this.snapshotReceiver = new SnapshotReceiver(context, this.cleaner, (checkpoint, keepSuffix) =>
       this.#restore(checkpoint, keepSuffix),
     );
 
-    this.retention = new LogMaintenance(context, this, this.#cleaner, tier);
-    this.maintenance = new MaintenanceCommands(context, this, this.#cleaner, [
+    // An operator trims the log, and changes its leader and its members.
+    const commanded = { ...parts, retention: this.retention };
+    this.maintenance = new MaintenanceCommands(context, commanded, this.cleaner, [
       this.snapshotSender,
       this.snapshotReceiver,
       this.fileRepair,
     ]);
+    this.transfer = new LeadershipTransfer(context, this.proposals);
     this.members = new MemberChanges(context, this.proposals, this.transfer, this.snapshotSender);
-    this.fitness = new Fitness(context, this, tier);
+    this.committedMembers = new CommittedMembers(context, this.members, restored.configurations);
 
-    const tasks = {
-      cleaner: this.#cleaner,
-      keyRetirement: this.#keyRetirement,
-      purgeDeadline: this.#purgeDeadline,
-      tier,
-    };
-    this.reports = new ReplicaReports(context, this, tasks, restored.committed?.index ?? 0);
+    // A guard and an observer watch all of that.
+    this.fitness = new Fitness(context, this, features.tier);
+    this.reports = new ReplicaReports(context, this, features, restored.committed?.index ?? 0);
 
     this.#effects = new Effects(context, this, this.#applier);
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
-
-    // A configuration was committed if another one follows it.
-    for (const committed of [this.state.configuration, ...restored.configurations.slice(0, -1)]) {
-      this.#noteMembership(committed);
-    }
     this.#applier.recovered(restored);
   }
 
@@ -229,8 +183,7 @@ export class Replica implements ReplicaApi {
     });
 
     this.snapshotReceiver.start();
-    this.compactedKeys.applied();
-    this.keyIndex.applied();
+    this.features.start();
     this.retention.start(this.#restored);
     this.#context.budgets.checks.add(this);
 
@@ -257,9 +210,9 @@ export class Replica implements ReplicaApi {
 
   /** Does all periodic work of the replica. Returns whether it should be called again soon. */
   check(): boolean {
-    this.#orderDueWork();
+    this.orderDueWork();
     // `open` does this itself, unless the log was not ready in time.
-    if (!this.settings.areChanging) this.duties.skipDowntime();
+    if (!this.settings.areChanging) this.dueWork.skipDowntime();
 
     const urgent = [
       this.retention.isUrgent,
@@ -273,19 +226,18 @@ export class Replica implements ReplicaApi {
     return urgent.includes(true);
   }
 
-  #orderDueWork(): void {
-    this.#cleaner.tick();
-    this.#tier.wake();
+  /** Starts the background work, and appends the control entries, that are due now. */
+  orderDueWork(): void {
+    this.cleaner.tick();
+    this.features.tier.wake();
 
     if (this.leader.role === "leader") {
       this.rest.reportContacts();
       this.duties.check();
-      this.#keyRetirement.check();
-      this.settings.followTopic();
-      if (!this.settings.areChanging) this.purges.orderIfDue(this.stoppedState);
+      this.features.orderDueEntries();
     }
 
-    this.#purgeDeadline.review();
+    this.features.purgeDeadline.review();
     this.retention.checkRetention();
   }
 
@@ -298,21 +250,8 @@ export class Replica implements ReplicaApi {
     this.#onStateChange = listener;
   }
 
-  /**
-   * Whether this node is the leader, and its membership is committed and does not include `nodeId`.
-   */
-  hasRemoved(nodeId: NodeId): boolean {
-    const { commitIndex, configuration, ready } = this.core.status();
-    const { index, membership } = configuration;
-    return ready && index > 0 && index <= commitIndex && !membersOf(membership).has(nodeId);
-  }
-
-  /**
-   * Whether a committed entry has ever named this node's disk as a member. If not, the node may
-   * have received its log from a leader that then lost the entry that added the node.
-   */
   get wasMember(): boolean {
-    return this.#memberDiskId === this.#context.directory.identity.current.diskId;
+    return this.committedMembers.wasMember;
   }
 
   /** Answers a peer that asks whether this node has an entry that the peer lacks. */
@@ -370,10 +309,9 @@ export class Replica implements ReplicaApi {
     this.members.stop(error);
     this.fitness.stop();
     this.transfer.stop(error);
-    this.queues.stop(error);
+    this.features.stopProposing(error);
     this.proposals.close(error);
-    this.compactedKeys.stop();
-    this.keyIndex.stop();
+    this.features.stopReading();
     this.reader.close();
   }
 
@@ -398,8 +336,7 @@ export class Replica implements ReplicaApi {
     }
 
     this.proposals.leaderChanged(led);
-    this.cursors.leaderChanged(led);
-    this.queues.leaderChanged();
+    this.features.leaderChanged(led);
     this.transfer.leaderChanged();
     this.members.leaderChanged();
     if (!led && leads) this.#entryRepair.askAgain();
@@ -422,8 +359,7 @@ export class Replica implements ReplicaApi {
     this.proposals.acknowledge(index, term);
     this.fitness.applied(index);
     this.reader.applied(term === leader.term);
-    if (isRevised) this.#reviewRecordWaiters();
-    else for (const part of this.#recordWaiters) part.applied();
+    this.features.applied(isRevised);
 
     core.post({ type: "applied", index });
     this.retention.applied();
@@ -433,7 +369,7 @@ export class Replica implements ReplicaApi {
 
   /** Adopts the settings, keys, version and members, before any caller learns of them. */
   #followState(): void {
-    const { budgets, replay, state, tracer } = this.#context;
+    const { budgets, core, state, tracer } = this.#context;
     if (state.settings !== this.#tracedSettings) {
       this.#tracedSettings = state.settings;
       tracer.trace("settings.applied", { ...state.settings });
@@ -442,17 +378,10 @@ export class Replica implements ReplicaApi {
       budgets.checks.alert();
     }
 
-    if (replay.isOver) this.#followKeys();
+    this.features.keyCheck.follow();
     this.#followVersion(state.clusterVersion);
-    this.#allowRest(state.clusterVersion);
-    this.#followMembers(state.configuration);
-  }
-
-  /** Wakes the parts that only some logs use, and notes which of them wait for records now. */
-  #reviewRecordWaiters(): void {
-    const parts = [this.compactedKeys, this.keyIndex, this.snapshotReceiver];
-    for (const part of parts) part.applied();
-    this.#recordWaiters = parts.filter((part) => part.waitsForRecords);
+    this.rest.followVersion(state.clusterVersion, core);
+    this.committedMembers.follow();
   }
 
   /** Wakes the parts whose work follows from the state alone, and never from records. */
@@ -473,24 +402,10 @@ export class Replica implements ReplicaApi {
 
     if (replay.isOver || (leader.role !== "leader" && !this.messages.lag.hasCaughtUp)) return;
     replay.isOver = true;
-    this.#forgetRemovedDisks();
-    this.#cleaner.wake();
+    this.committedMembers.forgetRemovedDisks();
+    this.cleaner.wake();
     // The keys were not checked during the replay.
     this.#revision = undefined;
-  }
-
-  /** Reports corruption that the other nodes could not repair, whenever that changes. */
-  #followCorruption(): void {
-    const { leader, tracer, unrepaired } = this.#context;
-    const found = unrepaired.status();
-    if (found !== undefined && found.what !== this.#unrepaired) {
-      tracer.trace("entry.unrepaired", { reason: found.what, fix: found.fix });
-    }
-    this.#unrepaired = found?.what;
-    const { stopError } = unrepaired;
-    if (stopError?.message === leader.stoppedBy?.message) return;
-    leader.stopped(stopError);
-    if (leader.lostEntry !== undefined) this.reader.gate.refuse(leader.lostEntry);
   }
 
   #followVersion(version: number): void {
@@ -499,58 +414,6 @@ export class Replica implements ReplicaApi {
     this.#followedVersion = version;
     this.#context.tracer.trace("cluster.upgraded", { version });
     this.#context.validation.reachedVersion(version).catch(this.#context.fail);
-  }
-
-  #allowRest(version: number): void {
-    const { core, transport } = this.#context;
-    if (this.#mayRest || version < SINCE_VERSION.rest || transport.rest === undefined) return;
-    this.#mayRest = true;
-    core.post({ type: "restAllowed" });
-  }
-
-  #followKeys(): void {
-    const { fail, state, tracer } = this.#context;
-    const keys = state.encryptionKeys;
-    if (keys === this.#encryptionKeys) return;
-
-    const before = this.#tracedKey;
-    const newest = keys.at(-1);
-    this.#encryptionKeys = keys;
-    this.#tracedKey = newest;
-
-    try {
-      needKeys(this.#context, keys, state.logStartOffset, Number.POSITIVE_INFINITY);
-      // Compare the encryption keys by value, because installing a snapshot replaces the list even
-      // if the keys are the same, or if there are none.
-      const isSame = newest?.keyId === before?.keyId && newest?.from === before?.from;
-      if (newest !== undefined && !isSame) tracer.trace("key.changed", { ...newest });
-    } catch (thrown) {
-      fail(thrown);
-    }
-  }
-
-  #followMembers(configuration: Configuration | undefined): void {
-    if (configuration === undefined || configuration === this.#configuration) return;
-    this.#configuration = configuration;
-    this.#noteMembership(configuration);
-    this.members.applied();
-    this.members.advance();
-    this.#forgetRemovedDisks();
-  }
-
-  #forgetRemovedDisks(): void {
-    const { fail, replay, state, validation } = this.#context;
-    if (replay.isOver && state.configuration !== undefined) {
-      validation.marks.membersCommitted(state.configuration.membership).catch(fail);
-    }
-  }
-
-  /** Until an entry names the members and their disks, they are those that founded the cluster. */
-  #noteMembership(committed: Configuration | undefined): void {
-    const { cluster, diskId, nodeId } = this.#context.directory.identity.current;
-    if (committed !== undefined && !membersOf(committed.membership).has(nodeId)) return;
-    const named = [...(committed?.membership.nodes ?? []), ...(cluster?.voters ?? [])];
-    if (named.find((one) => one.nodeId === nodeId)?.diskId === diskId) this.#memberDiskId = diskId;
   }
 
   /**
@@ -563,15 +426,13 @@ export class Replica implements ReplicaApi {
     if (!keepSuffix || state.appliedIndex < last.index) {
       state.install(decodeStateImage(image), { index: last.index, nextOffset });
     }
-    this.#noteMembership(state.configuration);
+    this.committedMembers.stateReplaced();
 
     if (!keepSuffix) this.#applier.reset();
     if (!keepSuffix) this.#context.progress.truncated(0);
-    this.#cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
+    this.cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
 
-    this.compactedKeys.applied();
-    this.keyIndex.applied();
-    this.#context.remote.applied();
+    this.features.stateReplaced();
     this.retention.stateReplaced();
     this.reader.applied(false);
 

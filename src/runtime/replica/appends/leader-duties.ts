@@ -1,10 +1,8 @@
 import { CLUSTER_VERSION, SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { exceptLogErrors, LogError } from "../../../common/errors.ts";
-import { deletes } from "../../../statemachine/settings.ts";
 import { upgradeProblem } from "../../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "./proposals.ts";
 import { KeyChooser } from "../features/encryption/encryption.ts";
-import type { Downtime } from "../guards/log-time.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /**
@@ -16,7 +14,6 @@ export class LeaderDuties {
   readonly #proposals: ProposalQueue;
   readonly #keys: KeyChooser;
   readonly #timeJumped: () => void;
-  #skipped: Downtime | undefined;
 
   /** @param timeJumped is called when the log time has jumped */
   constructor(context: ReplicaContext, proposals: ProposalQueue, timeJumped: () => void) {
@@ -34,26 +31,6 @@ export class LeaderDuties {
     this.#updateTime();
     this.#updateKey();
     this.#updateVersion();
-  }
-
-  /** Moves the log time of a guest to the present, and leaves an entry that tells the next run. */
-  skipDowntime(): void {
-    const { clock, log, state, time } = this.#context;
-    // A client's call may have skipped the downtime already, without the steps below.
-    const isDone = !time.isBeforeDowntime && time.downtime === this.#skipped;
-    if (isDone || !this.#proposals.open) return;
-
-    // Each run adds entries to the active segment, so it would never become old enough to end.
-    const { segmentFirstTimestamp, segmentRecords } = log.tail;
-    const limitMs = state.settings && deletes(state.settings) && state.settings.retentionMs;
-    if (segmentRecords > 0 && limitMs && segmentFirstTimestamp + limitMs <= clock.wallMs()) {
-      this.#append([{ control: "roll" }]);
-    }
-
-    time.skipDowntime();
-    this.#skipped = time.downtime;
-    this.#append(["noop"]);
-    this.#timeJumped();
   }
 
   /**

@@ -39,13 +39,13 @@ interface ReplicaParts {
   readonly keyIndex: KeyIndex;
   readonly settings: Settings;
   readonly retention: LogMaintenance;
+  readonly cleaner: Cleaner;
   readonly snapshotSender: SnapshotSender;
   readonly fileRepair: FileRepair;
 }
 
-/** The background work that can be delayed or blocked. */
+/** The features' background work, which can be delayed or blocked. */
 interface ReplicaTasks {
-  readonly cleaner: Cleaner;
   readonly keyRetirement: KeyRetirement;
   readonly purgeDeadline: PurgeDeadline;
   readonly tier: RemoteTier;
@@ -93,7 +93,7 @@ export class ReplicaReports {
       diskStalled: this.#parts.core.diskStall,
       fileCorrupt: this.#parts.fileRepair.awaited,
       retentionHeld: this.#parts.retention.lastingHold,
-      upkeepDelayed: this.#tasks.cleaner.delay,
+      upkeepDelayed: this.#parts.cleaner.delay,
       compactionOverdue: this.#tasks.purgeDeadline.missed,
       lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,
       keyIndex: this.#parts.keyIndex.delay,

@@ -6,6 +6,7 @@ import { configurationIn } from "../../../statemachine/members.ts";
 import type { CorruptEntry } from "../../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../../transport/peer-transport.ts";
 import type { Applier } from "../applier.ts";
+import type { ReadGate } from "../reads/read-gate.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
 /** How long a peer may take to look for an entry, and how soon all peers are asked again. */
@@ -39,21 +40,22 @@ export class EntryRepair {
   readonly #corruptInStore = new WeakSet<CorruptEntry>();
   /** The round in which each entry was last requested. */
   readonly #askedIn = new WeakMap<CorruptEntry, number>();
-  readonly #changed: () => void;
+  readonly #gate: Pick<ReadGate, "refuse">;
+  /** The corruption that was last traced as not repaired. */
+  #traced: string | undefined;
   #round = 0;
   #running = false;
   #endPause: (() => void) | undefined;
   #stopped = false;
 
-  /** @param changed called when the list of entries that cannot be repaired may have changed */
   constructor(
     context: ReplicaContext,
     applier: Pick<Applier, "repaired" | "resume">,
-    changed: () => void,
+    gate: Pick<ReadGate, "refuse">,
   ) {
     this.#context = context;
     this.#applier = applier;
-    this.#changed = changed;
+    this.#gate = gate;
   }
 
   /** Starts repairing the corrupt entries of the log. Must be called when corruption is found. */
@@ -249,7 +251,21 @@ export class EntryRepair {
   #reportFaulty(): void {
     const { core, unrepaired } = this.#context;
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
-    this.#changed();
+    this.#reportUnrepaired();
+  }
+
+  /** Reports corruption that the other nodes could not repair, whenever that changes. */
+  #reportUnrepaired(): void {
+    const { leader, tracer, unrepaired } = this.#context;
+    const found = unrepaired.status();
+    if (found !== undefined && found.what !== this.#traced) {
+      tracer.trace("entry.unrepaired", { reason: found.what, fix: found.fix });
+    }
+    this.#traced = found?.what;
+    const { stopError } = unrepaired;
+    if (stopError?.message === leader.stoppedBy?.message) return;
+    leader.stopped(stopError);
+    if (leader.lostEntry !== undefined) this.#gate.refuse(leader.lostEntry);
   }
 
   #pause(): Promise<void> {

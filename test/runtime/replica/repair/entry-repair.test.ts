@@ -91,7 +91,7 @@ class Bench {
       resume: () => undefined,
     };
     this.leader = context.leader;
-    this.repair = new EntryRepair(context, applier, () => undefined);
+    this.repair = new EntryRepair(context, applier, { refuse: () => undefined });
   }
 
   get firstFaulty(): readonly (number | undefined)[] {

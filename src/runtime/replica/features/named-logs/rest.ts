@@ -1,4 +1,5 @@
 import type { NodeId } from "../../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import type { Effect, Message, RaftEvent, RaftStatus } from "../../../../raft/index.ts";
 import type { RestWatch } from "../../../../transport/peer-transport.ts";
 import type { LogContext } from "../../../context.ts";
@@ -21,6 +22,7 @@ export class Rest {
   readonly #time: LogTime;
   readonly #marks: DiskMarks;
   #current: { readonly peers: readonly NodeId[]; readonly watch: RestWatch } | undefined;
+  #isAllowed = false;
   #hasLed = false;
   #beganMs = 0;
 
@@ -32,6 +34,14 @@ export class Rest {
 
   get isResting(): boolean {
     return this.#current !== undefined;
+  }
+
+  /** Tells the core that it may rest, as soon as the cluster version allows that. */
+  followVersion(version: number, core: { post(event: RaftEvent): void }): void {
+    const { transport } = this.#context;
+    if (this.#isAllowed || version < SINCE_VERSION.rest || transport.rest === undefined) return;
+    this.#isAllowed = true;
+    core.post({ type: "restAllowed" });
   }
 
   /** Carries out the effect `rest`. `wake` must give the core an event. */

@@ -8,7 +8,9 @@ import { upgradeProblem } from "../../../src/runtime/peers/peer-versions.ts";
 import type { DataDirectory } from "../../../src/storage/data-directory.ts";
 import type { DiskIdentity, HardStateRecord, KnownDisks } from "../../../src/storage/types.ts";
 import { startedWith } from "../../../src/storage/disk/known-disks.ts";
+import type { MembershipStatus } from "../../../src/transport/peer-transport.ts";
 import { testContext } from "../../support/node-context.ts";
+import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 
 const VOTERS = ["n1", "n2", "n3"];
 const CLUSTER = {
@@ -35,6 +37,8 @@ class Node {
   readonly validation: PeerValidation;
   readonly soon: NodeId[] = [];
   readonly admissions: string[] = [];
+  readonly unreachedBy: NodeId[] = [];
+  readonly clock = new ManualScheduler();
   accused: string | undefined;
   #identity: DiskIdentity;
   #progress: DiskProgress;
@@ -47,7 +51,8 @@ class Node {
     this.#held = progress;
     this.#disks = startedWith(disks, this.#identity, progress);
     this.#progress = { ...progress, incarnation: progress.incarnation + 1 };
-    const context = testContext({ options: { nodeId }, random: seededRandom(++boots) });
+    const random = seededRandom(++boots);
+    const context = testContext({ options: { nodeId }, random, clock: this.clock });
     this.members = context.members;
     this.validation = new PeerValidation(context, this.#directory(), {
       admissionChanged: (peer, admitted) => this.admissions.push(`${peer} ${admitted}`),
@@ -56,7 +61,7 @@ class Node {
         this.#identity = { ...this.#identity, diskId: "a new disk" };
       },
       removed: () => undefined,
-      unreached: () => undefined,
+      unreached: (peer) => this.unreachedBy.push(peer),
       committedConfiguration: () => undefined,
     });
     this.validation.handshakes.soon = (peer) => void this.soon.push(peer);
@@ -166,6 +171,26 @@ describe("peer validation", () => {
     node.validation.heard(peer({ incarnation: 2 ** 40 }), false);
     expect(node.soon).toEqual(["n2"]);
     expect(node.disk.disks.marks.size).toBe(0);
+  });
+});
+
+describe("a peer that answers but does not call back", () => {
+  it("is reported once it has not reached this node for 3 s in a row", async () => {
+    const [n1, n2] = [new Node("n1"), new Node("n2")];
+    const answerAfter = (delayMs: number, standing: MembershipStatus): Promise<void> => {
+      n1.clock.advance(delayMs);
+      return n1.validation.handshakeAnswered({ ...n2.validation.handshake("n1"), standing });
+    };
+
+    await answerAfter(0, "unreached");
+    await answerAfter(1000, "member");
+
+    await answerAfter(5000, "unreached");
+    await answerAfter(2999, "unreached");
+    expect(n1.unreachedBy).toEqual([]);
+
+    await answerAfter(1, "unreached");
+    expect(n1.unreachedBy).toEqual(["n2"]);
   });
 });
 

@@ -82,7 +82,7 @@ describe("the appends of one producer, with a condition on a key", () => {
       ["a", "b", "c"].map((key) => ({ key, lastKeyOffset: null })),
     );
     const { proposals } = leader.defaultLog.replica();
-    const stamp = vi.spyOn(proposals as ProposalQueue, "stamp");
+    const stamp = vi.spyOn((proposals as ProposalQueue).stamper, "stamp");
     expect(await cluster.result(sent)).toEqual([0, 1, 2]);
     expect(stamp).toHaveBeenCalledOnce();
   });

@@ -81,8 +81,8 @@ describe("A deal that is larger than a batch, as release 0.5.0 could store it,",
     const { cluster, replica } = await withJobs(1, nodes);
     await RawWorker.join(cluster);
     const { proposals } = replica;
-    const stamp = proposals.stamp.bind(proposals);
-    vi.spyOn(proposals, "stamp").mockImplementationOnce((effect, group) =>
+    const stamp = proposals.stamper.stamp.bind(proposals.stamper);
+    vi.spyOn(proposals.stamper, "stamp").mockImplementationOnce((effect, group) =>
       stamp(
         effect,
         group.map((entry) => ({ ...entry, payload: encodeControl(HUGE_DEAL) })),

@@ -13,7 +13,6 @@ import { messageAbout } from "../common/log-hints.ts";
 import type { LogId, LogRef } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
-import { RESCUE_ALONE } from "../storage/disk/corruption.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
 import type { ReadRange } from "../wire/answers/group-position.ts";
 import { visibleError } from "../wire/call-network.ts";
@@ -21,6 +20,7 @@ import type { NodeBudgets } from "./budgets/budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";
 import { logContext } from "./log-context.ts";
 import { type LazyFamily, mapLazily, type NodeMetrics } from "./observers/metrics/metrics.ts";
+import { lostVoteAdvice } from "./observers/lost-vote.ts";
 import type { MessageRecorder } from "./observers/message-recorder.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
@@ -147,6 +147,31 @@ export class LocalLog implements LogApi {
     });
   }
 
+  /**
+   * Recovers the log and starts its replica. `context.members` must already know the founders.
+   * @returns undefined if the log was stopped in the meantime
+   */
+  start(checkMembers?: MembersCheck): Promise<Replica | undefined> {
+    const started = this.#start(checkMembers);
+    this.#recovered = started.catch(() => undefined);
+    return started;
+  }
+
+  async #start(checkMembers?: MembersCheck): Promise<Replica | undefined> {
+    const replica = await openReplica(this.context, this.#directory, this.validation, checkMembers);
+    if (this.context.stopped.aborted) {
+      await replica.close();
+      return undefined;
+    }
+
+    this.#replica = replica;
+    this.#waiting = undefined;
+    replica.leader.onChange(() => this.changed());
+    replica.start();
+    if (this.#host.isSilent()) replica.core.hold();
+    return replica;
+  }
+
   /** The name is read each time, because the catalogue may correct the stored one. */
   get name(): string {
     return this.#logRef.name;
@@ -248,16 +273,6 @@ export class LocalLog implements LogApi {
   }
 
   /**
-   * Recovers the log and starts its replica. `context.members` must already know the founders.
-   * @returns undefined if the log was stopped in the meantime
-   */
-  start(checkMembers?: MembersCheck): Promise<Replica | undefined> {
-    const started = this.#start(checkMembers);
-    this.#recovered = started.catch(() => undefined);
-    return started;
-  }
-
-  /**
    * Transfers leadership if this node leads. If no other node can take over, it remains the leader.
    */
   async resign(): Promise<void> {
@@ -285,21 +300,6 @@ export class LocalLog implements LogApi {
     await this.#replica?.close();
     await this.#directory.close();
     this.#closing.abort();
-  }
-
-  async #start(checkMembers?: MembersCheck): Promise<Replica | undefined> {
-    const replica = await openReplica(this.context, this.#directory, this.validation, checkMembers);
-    if (this.context.stopped.aborted) {
-      await replica.close();
-      return undefined;
-    }
-
-    this.#replica = replica;
-    this.#waiting = undefined;
-    replica.leader.onChange(() => this.changed());
-    replica.start();
-    if (this.#host.isSilent()) replica.core.hold();
-    return replica;
   }
 
   #makePeerHandler(): LogPeerHandler {
@@ -366,23 +366,13 @@ export class LocalLog implements LogApi {
   /** Returns why this node does not fully take part in the log, although it is running. */
   #whyNotParticipating(): string | undefined {
     const { forgot } = this.#directory.identity.current;
-    const { members } = this.context;
+    const { voters } = this.context.members;
     const { stoppedBy } = this.#replica?.leader ?? {};
     if (stoppedBy !== undefined) return `${stoppedBy.message}; ${stoppedBy.hint}`;
 
-    if (members.voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
-      const reason = forgot ?? "its disk is not the one that the cluster knows";
-      if (members.voters.length === 1) return `does not vote: ${reason}; next: ${RESCUE_ALONE}`;
-
-      // `balsa members replace` needs a leader. Without this node's vote, a leader can be elected
-      // only if the cluster has at least three voters.
-      const step =
-        members.voters.length > 2
-          ? `\`balsa members replace ${this.nodeId}\` changes that`
-          : "no leader can be elected without it: see `balsa rescue --help`";
-      return `does not vote: ${reason}; ${step}`;
+    if (voters.includes(this.nodeId) && !this.validation.marks.ownDiskIsVoter) {
+      return lostVoteAdvice(this.nodeId, voters.length, forgot);
     }
-
     return this.#host.whyNotParticipating();
   }
 }

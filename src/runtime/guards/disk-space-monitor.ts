@@ -8,6 +8,8 @@ import {
   usableBytes,
 } from "../../storage/disk/reserve.ts";
 import type { LogContext } from "../context.ts";
+import type { NamedLogs } from "../features/named-logs/named-logs.ts";
+import type { LocalLog } from "../local-log.ts";
 
 /** How often free space is checked while there is plenty. */
 const CHECK_EVERY_MS = 1000;
@@ -84,4 +86,21 @@ export class DiskSpaceMonitor {
     const near = !low && (unclaimedBytes < NEAR * lowBytes || hasFewInodes);
     this.#cancel = scheduler.after(near ? CHECK_NEAR_EVERY_MS : CHECK_EVERY_MS, () => this.start());
   }
+}
+
+/** Creates the monitor of a node, which keeps room for the logs' checkpoints and tells the logs. */
+export function monitorSpace(
+  defaultLog: LocalLog,
+  named: NamedLogs,
+  space: DirectorySpace,
+): DiskSpaceMonitor {
+  space.claimedBytes = () => {
+    const logs = [defaultLog, ...named.all()];
+    return logs.reduce((sum, log) => sum + (log.recoveredReplica?.checkpointRoom ?? 0), 0);
+  };
+
+  return new DiskSpaceMonitor(defaultLog.context, space, (low) => {
+    defaultLog.recoveredReplica?.diskSpaceChanged(low);
+    named.diskSpaceChanged(low);
+  });
 }

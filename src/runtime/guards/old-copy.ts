@@ -1,5 +1,9 @@
+import { FatalError } from "../../common/errors.ts";
+import type { DataDirectory } from "../../storage/data-directory.ts";
 import type { ClusterIdentity } from "../../storage/types.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
+import { replaceOldCopy } from "../../wire/answers/superseded.ts";
+import type { LogContext } from "../context.ts";
 import type { LocalLog } from "../local-log.ts";
 
 /**
@@ -68,6 +72,21 @@ export class OldCopyDetector {
     }
     this.#isChecking = false;
   }
+}
+
+/**
+ * Ends a node that has led on an old copy of its directory, and keeps it from starting again. A new
+ * disk id would not do, because its log may have entries that contradict the cluster's.
+ */
+export async function retireOldCopy(
+  { fail, nodeId }: LogContext,
+  directory: DataDirectory,
+  evidence: string,
+): Promise<void> {
+  const advice = replaceOldCopy(nodeId);
+  const retired = `the data directory of ${nodeId} is an old copy: ${evidence}; ${advice}`;
+  await directory.identity.update((current) => ({ ...current, retired }));
+  fail(new FatalError("config", retired));
 }
 
 /** The founders' disk ids are random, and only nodes that the cluster has added learn them. */

@@ -1,17 +1,8 @@
 import type { LogIndex } from "../../common/brand.ts";
-import type { LogState } from "../../statemachine/log-state.ts";
 import { CompactedLog } from "../../storage/compaction/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
-import {
-  join,
-  LOG_DIRECTORY,
-  REMOTE_CACHE_DIRECTORY,
-  SNAPSHOT_DIRECTORY,
-} from "../../storage/disk/layout.ts";
+import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../storage/disk/layout.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
-import { BlockCache } from "../../storage/remote/block-cache.ts";
-import { RemoteLog } from "../../storage/remote/remote-log.ts";
-import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import type { LogListener } from "../../storage/types.ts";
 import type { LogContext } from "../context.ts";
 import { originOf, type RestoredState, restoreState } from "./checkpoints/checkpoints.ts";
@@ -60,30 +51,4 @@ export async function recoverReplica(
   if (!isAlone) await fetchStartCheckpoint({ ...context, directory, log });
   const restored = await restoreState(log, checkpoints, originOf(identity.current));
   return { log, compacted, restored, notes: [...directory.notes, ...notes] };
-}
-
-/** Creates the reader of remote segments, with a cache on this node's disk. */
-export function remoteLogOf(
-  { budgets, fileSystem, options, remoteStore, scheduler }: LogContext,
-  { space }: LogDirectory,
-  state: LogState,
-): RemoteLog {
-  const segments = () => state.remote?.segments ?? [];
-  if (remoteStore === undefined) return new RemoteLog(segments);
-
-  const store = withDeadlines(remoteStore, scheduler);
-  const cache = new BlockCache({
-    fileSystem,
-    directory: join(options.dataDirectory, REMOTE_CACHE_DIRECTORY),
-    budget: budgets.remoteCache,
-    hasRoomFor: (bytes) => space.hasRoomFor(bytes),
-    async fetch(object, position, length) {
-      const found = await store.get(object, position, length);
-      if (found === undefined) throw remote.noteMissing(object);
-      return found;
-    },
-  });
-
-  const remote: RemoteLog = new RemoteLog(segments, store, cache, budgets.storage.indexEntries);
-  return remote;
 }

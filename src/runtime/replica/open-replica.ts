@@ -3,14 +3,15 @@ import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
-import { memberFacts, termRunsText } from "../observers/tracer.ts";
 import { CoreLoop } from "./core-loop.ts";
-import { needKeys } from "./features/encryption/encryption.ts";
+import { checkKeys } from "./features/encryption/keys-at-start.ts";
+import { remoteLogOf } from "./features/remote-storage/open-remote-log.ts";
 import { Leadership } from "./leadership.ts";
 import { LogEvents, traceCorrupt } from "./log-events.ts";
 import { LogTime } from "./guards/log-time.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
-import { type RecoveredLog, recoverReplica, remoteLogOf } from "./open-log.ts";
+import { traceOpened } from "./observers/log-opened.ts";
+import { type RecoveredLog, recoverReplica } from "./open-log.ts";
 import type { ReplicaContext } from "./replica-context.ts";
 import { Rest } from "./features/named-logs/rest.ts";
 import { UnrepairedCorruption } from "./repair/unrepaired.ts";
@@ -51,16 +52,6 @@ export async function openReplica(
 
   traceOpened(node, recovered, mayVote);
   return replica;
-}
-
-/**
- * Throws if this node lacks an encryption key. Later entries may retire the last key or trim the
- * remote records. So until the replay is over, only the records on this disk need their keys.
- */
-function checkKeys(node: LogContext, { compacted, log, restored }: RecoveredLog): void {
-  const { keys, state, trimmedTo } = restored;
-  const first = Math.max(trimmedTo, state.logStartOffset);
-  needKeys({ ...node, compacted, log }, keys, first, log.tail.nextOffset);
 }
 
 /** The newest configuration in the log is in force, even if it is not committed. */
@@ -123,22 +114,4 @@ function createContext(
       unread: restored.unread,
     }),
   };
-}
-
-function traceOpened(
-  { tracer }: LogContext,
-  { log, notes, restored }: RecoveredLog,
-  mayVote: boolean,
-): void {
-  for (const note of notes) tracer.trace("log.opened", { note });
-  const terms = tracer.detailed ? { terms: termRunsText(log.terms()) } : {};
-  const { index: checkpoint } = restored.committed ?? {};
-  const { index: lastIndex } = log.tail.last;
-  tracer.trace("log.opened", { lastIndex, mayVote, checkpoint, ...terms });
-
-  const configuration = restored.configurations.at(-1);
-  if (configuration !== undefined) {
-    const { index, membership } = configuration;
-    tracer.trace("members.changed", { index, ...memberFacts(membership) });
-  }
 }

@@ -1,8 +1,38 @@
+import type { NodeId } from "../../../common/brand.ts";
 import type { FreeSpace } from "../../../storage/disk/file-system.ts";
+import type { NodeJournal } from "../../../storage/journal/node-journal.ts";
+import type { LogContext } from "../../context.ts";
+import type { DiskSpaceMonitor } from "../../guards/disk-space-monitor.ts";
+import type { LocalLog } from "../../local-log.ts";
 import type { NodeApi, NodeStatus } from "../../node-api.ts";
 import type { Handshakes } from "../../peers/handshakes.ts";
 import { flag, readersOf } from "./computed-metrics.ts";
 import type { NodeMetrics } from "./metrics.ts";
+
+/** Adds the metrics of the whole node to those of its default log. */
+export function addNodeMetrics(
+  node: Pick<NodeApi, "whyNotReady">,
+  defaultLog: LocalLog,
+  journal: NodeJournal,
+  space: DiskSpaceMonitor,
+): void {
+  const { context, nodeId, registry, validation } = defaultLog;
+  addNodeInfo(registry, nodeId);
+  addNodeGauges(
+    registry,
+    () => defaultLog.status(),
+    () => space.free,
+  );
+  addDelayCounters(registry, journal, context.budgets);
+  addReadinessGauges(registry, node, validation.handshakes);
+}
+
+/** Adds the gauge that tells a scraper which node it has reached. */
+function addNodeInfo(metrics: NodeMetrics, nodeId: NodeId): void {
+  metrics.gauge("balsa_node_info", "Always 1; the label has the name of the node.", () => [
+    { labels: { node_id: nodeId }, value: 1 },
+  ]);
+}
 
 /**
  * Adds the gauges that belong to the node, not to its log.
@@ -31,6 +61,24 @@ export function addNodeGauges(
     "balsa_disk_total_inodes",
     "Files that the file system can hold, if it has a limit.",
     () => free()?.inodes?.total,
+  );
+}
+
+/** Adds the counters that show a disk or a processor that does not keep up. */
+function addDelayCounters(
+  metrics: NodeMetrics,
+  journal: NodeJournal,
+  { processor }: LogContext["budgets"],
+): void {
+  metrics.counted(
+    "balsa_wal_journal_full_total",
+    "Times that appends found the journal full, and had to wait for the disk.",
+    () => journal.writer?.timesFull ?? 0,
+  );
+  metrics.counted(
+    "balsa_event_loop_delay_seconds_total",
+    "Time for which events were overdue, because the node was busy, throttled or paused.",
+    () => processor.lostMs / 1000,
   );
 }
 

@@ -3,7 +3,13 @@ import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { blockingFileCalls } from "./support/tidy/blocking.ts";
 import { importCycles } from "./support/tidy/cycles.ts";
-import { absentPages, brokenLinks, namedButAbsent, unnamedFolders } from "./support/tidy/docs.ts";
+import {
+  absentBeginnings,
+  absentPages,
+  brokenLinks,
+  namedButAbsent,
+  unnamedFolders,
+} from "./support/tidy/docs.ts";
 import { describeFault, type Fault } from "./support/tidy/fault.ts";
 import { layerFaults } from "./support/tidy/layers.ts";
 import { longLines, packedLiterals } from "./support/tidy/sizes.ts";
@@ -238,6 +244,24 @@ describe("docs", () => {
   });
 
   it("name only paths that exist", () => expectNone(namedButAbsent(markdown, exists)));
+
+  it("begin each step of a path at a function that its file defines", () => {
+    expectNone(absentBeginnings(markdown, src));
+  });
+
+  it("are caught when a step begins at a function that its file only calls", () => {
+    const page = file(
+      "docs/a.md",
+      "| file | begin at | step |",
+      "|---|---|---|",
+      "| `src/a.ts` | `start`, `#join` | starts |",
+      "",
+      "| `src/a.ts` | `other` | is in another table |",
+    );
+    const source = file("src/a.ts", "class A {", "  static async start() {", "    a.#join();");
+
+    expectOne(absentBeginnings([page], [source]), "docs/a.md:3 src/a.ts does not define #join");
+  });
 
   it("exist wherever the code names them", () => {
     const naming = [...src, ...scripts, ...folders, ...readTree(ROOT, "deploy")];

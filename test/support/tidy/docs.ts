@@ -72,6 +72,35 @@ export function namedButAbsent(
   );
 }
 
+/** Finds the functions that a table "file, begin at, step" names but its files do not define. */
+export function absentBeginnings(
+  pages: readonly SourceFile[],
+  sources: readonly SourceFile[],
+): readonly Fault[] {
+  const texts = new Map(sources.map(({ path, text }) => [path, text]));
+  const codeIn = (cell: string) => [...cell.matchAll(CODE)].map(([, code = ""]) => code);
+
+  return pages.flatMap(({ path, text }) => {
+    let isInTable = false;
+    return proseLines(text).flatMap((row, at) => {
+      isInTable = row.startsWith("| file | begin at |") || (isInTable && row.startsWith("|"));
+      if (!isInTable) return [];
+
+      const [, [file = ""] = [], names = []] = row.split("|").map(codeIn);
+      return names
+        .filter((name) => !defines(texts.get(file) ?? "", name))
+        .map((name) => ({ path, line: at + 1, sentence: `${file} does not define ${name}` }));
+    });
+  });
+}
+
+/** Whether `source` has a function, or a method of a class, with this name. */
+function defines(source: string, name: string): boolean {
+  const ofFunction = `(export )?(async )?function\\*? ${name}[(<]`;
+  const ofMethod = `  (static |async |readonly |\\*)*${name}([(<]| = (async )?\\()`;
+  return new RegExp(`^(${ofFunction}|${ofMethod})`, "m").test(source);
+}
+
 /** Finds pages that comments and messages name but that do not exist. */
 export function absentPages(
   sources: readonly SourceFile[],

@@ -10,7 +10,7 @@ import { open } from "../../src/embedding/open.ts";
 import { connect, type Log } from "../../src/index.ts";
 import { LocalLog } from "../../src/runtime/local-log.ts";
 import { LogNode } from "../../src/runtime/node.ts";
-import { LogMaintenance } from "../../src/runtime/replica/truncation/log-maintenance.ts";
+import { Truncation } from "../../src/runtime/replica/truncation/truncation.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
 import { NodeJournal } from "../../src/storage/journal/node-journal.ts";
 import { LostFiles } from "../../src/server/lost-files.ts";
@@ -95,7 +95,7 @@ describe("open()", () => {
   });
 
   it("deletes nothing by a stored limit that its settings lift", async () => {
-    const check = vi.spyOn(LogMaintenance.prototype, "checkRetention").mockReturnValue();
+    const check = vi.spyOn(Truncation.prototype, "checkRetention").mockReturnValue();
     {
       await using log = await open(folder, {
         settings: { retentionBytes: 65_536, segmentBytes: 65_536 },

@@ -327,9 +327,9 @@ export const KNOWN_BUGS: readonly Mutant[] = [
     breaks: "A follower needs a snapshot that no node has, or a start finds no state.",
     edits: [
       {
-        file: "runtime/replica/truncation/cleaner.ts",
-        find: `    await this.#saveCheckpoint(last);
-    if (this.#stopped) return;
+        file: "runtime/replica/truncation/truncation.ts",
+        find: `    await this.saveCheckpoint(last);
+    if (this.isStopped) return;
     const term`,
         replace: "    const term",
       },

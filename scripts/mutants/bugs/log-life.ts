@@ -263,9 +263,9 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "The leader is replaced, its trim is lost, and with it records that the log still has.",
     edits: [
       {
-        file: "runtime/replica/truncation/log-maintenance.ts",
-        find: "    this.#isProposing = true;\n",
-        replace: `    this.#isProposing = true;
+        file: "runtime/replica/truncation/truncation.ts",
+        find: "    this.isProposing = true;\n",
+        replace: `    this.isProposing = true;
     const { remote, state } = this.#context;
     for (const entry of entries)
       for (const one of state.remote?.segments ?? [])

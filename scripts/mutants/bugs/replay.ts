@@ -40,9 +40,9 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "A compaction uses a policy or a key that no longer applies.",
     edits: [
       {
-        file: "runtime/replica/truncation/cleaner.ts",
-        find: "if (replay.isOver || budgets.lowDisk.isLow) await this.#compactor.compact();",
-        replace: "await this.#compactor.compact();",
+        file: "runtime/replica/features/cleaner.ts",
+        find: "return replay.isOver || budgets.lowDisk.isLow;",
+        replace: "return replay.isOver || budgets.lowDisk.isLow || true;",
       },
     ],
     test: REPLAY_TEST,

@@ -45,7 +45,7 @@ export class LogEvents implements LogListener {
   segmentSealed(segment: SegmentStatus): void {
     const { file, lastIndex } = segment;
     this.#context.tracer.trace("segment.sealed", { file, lastIndex });
-    this.replica?.retention.segmentSealed(segment);
+    this.replica?.truncation.segmentSealed(segment);
   }
 }
 

@@ -18,8 +18,8 @@ import type { Leadership } from "./leadership.ts";
 import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
 import type { ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
-import { Cleaner } from "./truncation/cleaner.ts";
-import { LogMaintenance } from "./truncation/log-maintenance.ts";
+import { RetentionFeatures } from "./features/retention-features.ts";
+import { Truncation } from "./truncation/truncation.ts";
 import { MaintenanceCommands } from "./truncation/maintenance-commands.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./truncation/retention.ts";
 import { Rolls } from "./truncation/rolls.ts";
@@ -55,8 +55,8 @@ export class Replica implements ReplicaApi {
   readonly settings: Settings;
   readonly duties: LeaderDuties;
   readonly rolls: Rolls;
-  readonly cleaner: Cleaner;
-  readonly retention: LogMaintenance;
+  readonly truncation: Truncation;
+  readonly retention: RetentionFeatures;
   readonly maintenance: MaintenanceCommands;
   readonly snapshotSender: SnapshotSender;
   readonly snapshotReceiver: SnapshotReceiver;
@@ -129,24 +129,26 @@ export class Replica implements ReplicaApi {
     const { proposals, rolls, settings } = this;
     const parts = { consumers, proposals, purges, rolls, settings, stoppedState };
     const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
-    this.cleaner = new Cleaner(context, pins, tier, this.compactedKeys);
-    this.retention = new LogMaintenance(context, parts, this.cleaner, tier);
-    this.#applier = new Applier(context, this.cleaner.checkpointer, (index, term) =>
+    this.retention = new RetentionFeatures(context, parts, tier);
+    this.truncation = new Truncation(context, this, pins, tier);
+    this.#applier = new Applier(context, this.truncation.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
 
     // Other nodes supply what is corrupt or missing.
     this.#entryRepair = new EntryRepair(context, this.#applier, this.reader.gate);
-    this.fileRepair = new FileRepair(context, this.cleaner);
+    this.fileRepair = new FileRepair(context, this.truncation);
     this.fileServer = new FileServer(context);
     this.snapshotSender = new SnapshotSender(context, pins, this.fileRepair);
-    this.snapshotReceiver = new SnapshotReceiver(context, this.cleaner, (checkpoint, keepSuffix) =>
-      this.#restore(checkpoint, keepSuffix),
+    this.snapshotReceiver = new SnapshotReceiver(
+      context,
+      this.truncation,
+      (checkpoint, keepSuffix) => this.#restore(checkpoint, keepSuffix),
     );
 
     // An operator trims the log, and changes its leader and its members.
     const commanded = { ...parts, retention: this.retention };
-    this.maintenance = new MaintenanceCommands(context, commanded, this.cleaner, [
+    this.maintenance = new MaintenanceCommands(context, commanded, this.truncation, [
       this.snapshotSender,
       this.snapshotReceiver,
       this.fileRepair,
@@ -184,7 +186,7 @@ export class Replica implements ReplicaApi {
 
     this.snapshotReceiver.start();
     this.features.start();
-    this.retention.start(this.#restored);
+    this.truncation.start(this.#restored);
     this.#context.budgets.checks.add(this);
 
     for (const peer of members.peers) {
@@ -215,7 +217,7 @@ export class Replica implements ReplicaApi {
     if (!this.settings.areChanging) this.dueWork.skipDowntime();
 
     const urgent = [
-      this.retention.isUrgent,
+      this.truncation.isProposing || this.retention.isUrgent,
       this.settings.differFromTopic,
       this.duties.isUrgent,
       this.fitness.check(),
@@ -228,7 +230,7 @@ export class Replica implements ReplicaApi {
 
   /** Starts the background work, and appends the control entries, that are due now. */
   orderDueWork(): void {
-    this.cleaner.tick();
+    this.truncation.cleaner.tick();
     this.features.tier.wake();
 
     if (this.leader.role === "leader") {
@@ -238,7 +240,7 @@ export class Replica implements ReplicaApi {
     }
 
     this.features.purgeDeadline.review();
-    this.retention.checkRetention();
+    this.truncation.checkRetention();
   }
 
   saveCommit(): boolean {
@@ -305,7 +307,7 @@ export class Replica implements ReplicaApi {
     this.snapshotReceiver.stop();
     this.fileRepair.stop();
     this.fileServer.stop();
-    this.#ended = this.retention.stop();
+    this.#ended = this.truncation.stop();
     this.members.stop(error);
     this.fitness.stop();
     this.transfer.stop(error);
@@ -387,7 +389,7 @@ export class Replica implements ReplicaApi {
   /** Wakes the parts whose work follows from the state alone, and never from records. */
   #announceState(): void {
     this.#context.remote.applied();
-    this.retention.stateChanged();
+    this.truncation.stateChanged();
     this.consumers.applied();
     this.#onStateChange?.();
   }
@@ -403,7 +405,7 @@ export class Replica implements ReplicaApi {
     if (replay.isOver || (leader.role !== "leader" && !this.messages.lag.hasCaughtUp)) return;
     replay.isOver = true;
     this.committedMembers.forgetRemovedDisks();
-    this.cleaner.wake();
+    this.truncation.wake();
     // The keys were not checked during the replay.
     this.#revision = undefined;
   }
@@ -430,10 +432,10 @@ export class Replica implements ReplicaApi {
 
     if (!keepSuffix) this.#applier.reset();
     if (!keepSuffix) this.#context.progress.truncated(0);
-    this.cleaner.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
+    this.truncation.checkpointer.replaced(keepSuffix ? last.index : Number.POSITIVE_INFINITY);
 
     this.features.stateReplaced();
-    this.retention.stateReplaced();
+    this.truncation.stateReplaced();
     this.reader.applied(false);
 
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });

@@ -98,7 +98,7 @@ describe("an installed snapshot", () => {
     const { simulation } = cluster;
     await cluster.agreed();
     const [leader, behind] = [await cluster.leader(), await cluster.follower()];
-    const { maintenance, reader } = replicaOf(behind.node?.defaultLog as LogApi);
+    const { reader, truncation } = replicaOf(behind.node?.defaultLog as LogApi);
     const woken = vi.fn<() => void>();
     void reader.waitBeyond(Offset(0)).then(woken, () => undefined);
 
@@ -110,9 +110,9 @@ describe("an installed snapshot", () => {
     expect(woken).not.toHaveBeenCalled();
 
     // The other nodes die at the moment of the installation.
-    vi.spyOn(maintenance, "stateReplaced").mockImplementationOnce(() => {
+    vi.spyOn(truncation, "stateReplaced").mockImplementationOnce(() => {
       for (const host of simulation.hosts.filter((one) => one !== behind)) simulation.kill(host);
-      maintenance.stateReplaced();
+      truncation.stateReplaced();
     });
     simulation.network.restoreAll();
     await cluster.until("the snapshot is installed", () => reader.highWatermark > 0);

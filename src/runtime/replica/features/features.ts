@@ -5,8 +5,8 @@ import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
 import type { SnapshotReceiver } from "../snapshots/receiver.ts";
-import type { Cleaner } from "../truncation/cleaner.ts";
-import type { LogMaintenance } from "../truncation/log-maintenance.ts";
+import type { Truncation } from "../truncation/truncation.ts";
+import type { RetentionFeatures } from "./retention-features.ts";
 import type { Rolls } from "../truncation/rolls.ts";
 import { CompactedKeys } from "./compaction/compacted-keys.ts";
 import { PurgeDeadline } from "./compaction/purge-deadline.ts";
@@ -29,8 +29,8 @@ interface ReplicaParts {
   readonly settings: Settings;
   readonly rolls: Rolls;
   // The parts below are built after the features, so no constructor may read them.
-  readonly cleaner: Cleaner;
-  readonly retention: LogMaintenance;
+  readonly truncation: Truncation;
+  readonly retention: RetentionFeatures;
   readonly snapshotReceiver: SnapshotReceiver;
   readonly fitness: FitnessApi;
   orderDueWork(): void;
@@ -61,8 +61,8 @@ export class Features {
 
   constructor(context: ReplicaContext, replica: ReplicaParts) {
     const { proposals, reader, rolls } = replica;
-    const wakeDeletion = (): void => replica.cleaner.wake();
-    const checkRetention = (): void => replica.retention.checkSoon();
+    const wakeDeletion = (): void => replica.truncation.wake();
+    const checkRetention = (): void => replica.truncation.checkSoon();
     this.#context = context;
     this.#replica = replica;
 
@@ -70,7 +70,7 @@ export class Features {
     this.purges = new Purges(context, proposals, rolls);
     this.purgeDeadline = new PurgeDeadline(context, {
       get delay() {
-        return replica.cleaner.delay;
+        return replica.truncation.cleaner.delay;
       },
     });
     this.keyIndex = new KeyIndex(context, reader);

@@ -12,8 +12,8 @@ import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gaug
 import type { KeyIndex } from "../features/key-index/key-index.ts";
 import type { KeyRetirement } from "../features/encryption/key-retirement.ts";
 import type { LogStatus } from "../replica-api.ts";
-import type { Cleaner } from "../truncation/cleaner.ts";
-import type { LogMaintenance } from "../truncation/log-maintenance.ts";
+import type { Truncation } from "../truncation/truncation.ts";
+import type { RetentionFeatures } from "../features/retention-features.ts";
 import type { PurgeDeadline } from "../features/compaction/purge-deadline.ts";
 import type { RemoteTier } from "../features/remote-storage/remote-tier.ts";
 import type { PeerMessages } from "../peer-messages.ts";
@@ -38,8 +38,8 @@ interface ReplicaParts {
   readonly compactedKeys: CompactedKeys;
   readonly keyIndex: KeyIndex;
   readonly settings: Settings;
-  readonly retention: LogMaintenance;
-  readonly cleaner: Cleaner;
+  readonly retention: RetentionFeatures;
+  readonly truncation: Truncation;
   readonly snapshotSender: SnapshotSender;
   readonly fileRepair: FileRepair;
 }
@@ -93,7 +93,7 @@ export class ReplicaReports {
       diskStalled: this.#parts.core.diskStall,
       fileCorrupt: this.#parts.fileRepair.awaited,
       retentionHeld: this.#parts.retention.lastingHold,
-      upkeepDelayed: this.#parts.cleaner.delay,
+      upkeepDelayed: this.#parts.truncation.cleaner.delay,
       compactionOverdue: this.#tasks.purgeDeadline.missed,
       lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,
       keyIndex: this.#parts.keyIndex.delay,

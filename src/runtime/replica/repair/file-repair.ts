@@ -2,7 +2,7 @@ import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { FactsOf, TraceEventName } from "../../../common/trace.ts";
 import { BackgroundTask } from "../../background-task.ts";
-import type { Cleaner } from "../truncation/cleaner.ts";
+import type { Truncation } from "../truncation/truncation.ts";
 import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { missingCheckpoint, repairCheckpoint } from "./checkpoint-repair.ts";
@@ -20,7 +20,7 @@ export class FileRepair {
   readonly #context: ReplicaContext;
   readonly #compactedRepair: CompactedRepair;
   /** The cleaner is woken after a repair, so that it continues its work. */
-  readonly #cleaner: Pick<Cleaner, "wake">;
+  readonly #truncation: Pick<Truncation, "wake">;
   /** The facts that were traced since the repair began, so that each is traced only once. */
   readonly #traced = new Set<string>();
   readonly #task: BackgroundTask;
@@ -28,10 +28,10 @@ export class FileRepair {
   #wasRefusedByAll = false;
   #stopped = false;
 
-  constructor(context: ReplicaContext, cleaner: Pick<Cleaner, "wake">) {
+  constructor(context: ReplicaContext, truncation: Pick<Truncation, "wake">) {
     this.#context = context;
     this.#compactedRepair = new CompactedRepair(context);
-    this.#cleaner = cleaner;
+    this.#truncation = truncation;
     this.#task = new BackgroundTask(context, { step: () => this.#step(), retryMs: RETRY_MS });
   }
 
@@ -82,7 +82,7 @@ export class FileRepair {
     const isRepaired = await this.#askPeers();
     if (this.#stopped) return;
     if (!isRepaired) return this.#task.pause(this.#delay.next());
-    this.#cleaner.wake();
+    this.#truncation.wake();
     this.#delay.reset();
     this.#task.wake();
   }

@@ -16,7 +16,7 @@ import type {
   StagedSnapshot,
 } from "../../../transport/peer-transport.ts";
 import { conflictOf } from "../guards/conflict.ts";
-import type { Cleaner } from "../truncation/cleaner.ts";
+import type { Truncation } from "../truncation/truncation.ts";
 import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { CHECKPOINT_PART } from "./sender.ts";
@@ -58,7 +58,7 @@ type Restore = (checkpoint: Checkpoint, keepSuffix: boolean) => void;
  */
 export class SnapshotReceiver {
   readonly #context: Context;
-  readonly #cleaner: Pick<Cleaner, "suspend" | "resume">;
+  readonly #truncation: Pick<Truncation, "suspend" | "resume">;
   readonly #restore: Restore;
   /** Runs all jobs that touch the staged files, one at a time. */
   readonly #jobs = new Sequencer();
@@ -72,9 +72,13 @@ export class SnapshotReceiver {
    * @param restore called at the moment when readers see the new log. With `keepSuffix`, the
    *   entries after the checkpoint are kept.
    */
-  constructor(context: Context, cleaner: Pick<Cleaner, "suspend" | "resume">, restore: Restore) {
+  constructor(
+    context: Context,
+    truncation: Pick<Truncation, "suspend" | "resume">,
+    restore: Restore,
+  ) {
     this.#context = context;
-    this.#cleaner = cleaner;
+    this.#truncation = truncation;
     this.#restore = restore;
   }
 
@@ -157,10 +161,10 @@ export class SnapshotReceiver {
     );
 
     this.#installing = true;
-    const quiet = this.#cleaner.suspend();
+    const quiet = this.#truncation.suspend();
     this.#run(async (incoming) => {
       await (keepSuffix ? this.#replaceStart(verified, quiet) : this.#replaceLog(verified));
-      this.#cleaner.resume();
+      this.#truncation.resume();
       await incoming.discard();
       this.#verified = undefined;
       this.#installing = false;

@@ -13,7 +13,7 @@ import { settingsInForce } from "../cluster-versions.ts";
 import type { Unprocessed, VisibilityCheck } from "../features/holds/consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { stateKeys } from "../features/encryption/stored-texts.ts";
-import type { Cleaner } from "./cleaner.ts";
+import type { Truncation } from "./truncation.ts";
 import { diskBytesOf, type LogStatistics } from "../observers/log-statistics.ts";
 import type {
   MaintenanceApi,
@@ -27,7 +27,7 @@ import { type RetentionStatusInput, retentionStatusOf } from "./retention-status
 import type { Rolls } from "./rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
 import type { StoppedState } from "../features/state-machine/stopped-state.ts";
-import type { LogMaintenance } from "./log-maintenance.ts";
+import type { RetentionFeatures } from "../features/retention-features.ts";
 
 /** How often `snapshotAndClean` checks whether the compaction and the deletions have finished. */
 const CLEANUP_POLL_MS = 50;
@@ -35,7 +35,7 @@ const CLEANUP_POLL_MS = 50;
 interface Parts {
   readonly proposals: ProposalQueue;
   readonly purges: Purges;
-  readonly retention: LogMaintenance;
+  readonly retention: RetentionFeatures;
   readonly rolls: Rolls;
   readonly stoppedState: StoppedState;
 }
@@ -50,16 +50,16 @@ export class MaintenanceCommands implements MaintenanceApi {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #purges: Purges;
-  readonly #retention: LogMaintenance;
+  readonly #retention: RetentionFeatures;
   readonly #rolls: Rolls;
   readonly #stoppedState: StoppedState;
-  readonly #cleaner: Cleaner;
+  readonly #truncation: Truncation;
   readonly #transferring: readonly Transferring[];
 
   constructor(
     context: ReplicaContext,
     { proposals, purges, retention, rolls, stoppedState }: Parts,
-    cleaner: Cleaner,
+    truncation: Truncation,
     transferring: readonly Transferring[],
   ) {
     this.#context = context;
@@ -68,7 +68,7 @@ export class MaintenanceCommands implements MaintenanceApi {
     this.#retention = retention;
     this.#rolls = rolls;
     this.#stoppedState = stoppedState;
-    this.#cleaner = cleaner;
+    this.#truncation = truncation;
     this.#transferring = transferring;
   }
 
@@ -86,7 +86,7 @@ export class MaintenanceCommands implements MaintenanceApi {
       await this.#proposals.appendMaintenance([{ control: "trim", logStartOffset }]);
     }
 
-    this.#retention.checkRetention();
+    this.#truncation.checkRetention();
     return state.logStartOffset;
   }
 
@@ -143,7 +143,7 @@ export class MaintenanceCommands implements MaintenanceApi {
     for (;;) {
       const cleanup = cleanupOf(index, before, {
         ...this.#statusInput(),
-        obstacle: this.#cleaner.obstacle,
+        obstacle: this.#truncation.cleaner.obstacle,
         isEmbedded: embedded !== undefined,
         isPurged: (state.purge?.index ?? 0) >= index,
       });
@@ -158,13 +158,13 @@ export class MaintenanceCommands implements MaintenanceApi {
         cleanup,
         ...(saved && { state: saved }),
       };
-      const isDeleting = cleanup.deletedSegments > 0 && this.#cleaner.isDeleting;
+      const isDeleting = cleanup.deletedSegments > 0 && this.#truncation.isDeleting;
       const hasEnded = cleanup.reason !== "in progress" && !isDeleting;
       if (hasEnded || clock.nowMs() >= untilMs) return report;
 
       await new Promise<void>((resolve) => scheduler.after(CLEANUP_POLL_MS, resolve));
       // The snapshot is committed, so the call has succeeded even if the node stops or steps down.
-      if (this.#retention.isStopped || !this.#proposals.open) return report;
+      if (this.#truncation.isStopped || !this.#proposals.open) return report;
     }
   }
 
@@ -220,7 +220,7 @@ export class MaintenanceCommands implements MaintenanceApi {
   /** Returns the values from which the metrics of the log are computed. */
   statistics(): LogStatistics {
     const { compacted } = this.#context;
-    return { input: this.#retention.retentionInput(), snapshots: this.snapshots(), compacted };
+    return { input: this.#truncation.retentionInput(), snapshots: this.snapshots(), compacted };
   }
 
   unprocessed(): Unprocessed | undefined {
@@ -228,10 +228,10 @@ export class MaintenanceCommands implements MaintenanceApi {
   }
 
   #needLeader(): void {
-    if (this.#retention.isStopped || !this.#proposals.open) throw this.#context.leader.refusal();
+    if (this.#truncation.isStopped || !this.#proposals.open) throw this.#context.leader.refusal();
   }
 
   #statusInput(): RetentionStatusInput {
-    return { ...this.#retention.retentionInput(), plan: this.#cleaner.plan() };
+    return { ...this.#truncation.retentionInput(), plan: this.#truncation.plan() };
   }
 }

@@ -2,7 +2,7 @@ import { writtenMs } from "../../../../common/time-period.ts";
 import { ageText } from "../../../config/quantity.ts";
 import { MAX_SKEW_MS } from "../../guards/log-time.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
-import type { Cleaner } from "../../truncation/cleaner.ts";
+import type { Cleaner } from "../cleaner.ts";
 import { hasRecords } from "../../truncation/retention.ts";
 
 type Context = Pick<ReplicaContext, "clock" | "compacted" | "log" | "state">;

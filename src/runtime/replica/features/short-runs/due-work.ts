@@ -5,8 +5,8 @@ import type { Downtime } from "../../guards/log-time.ts";
 import type { DueWorkApi } from "../../replica-api.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { Settings } from "../../settings.ts";
-import type { Cleaner } from "../../truncation/cleaner.ts";
-import type { LogMaintenance } from "../../truncation/log-maintenance.ts";
+import type { Truncation } from "../../truncation/truncation.ts";
+import type { RetentionFeatures } from "../retention-features.ts";
 import type { CompactedKeys } from "../compaction/compacted-keys.ts";
 import type { Purges } from "../compaction/purges.ts";
 import type { Queues } from "../queues/queues.ts";
@@ -14,9 +14,9 @@ import type { RemoteTier } from "../remote-storage/remote-tier.ts";
 import type { StoppedState } from "../state-machine/stopped-state.ts";
 
 interface ReplicaParts {
-  readonly cleaner: Cleaner;
+  readonly truncation: Truncation;
   readonly proposals: ProposalQueue;
-  readonly retention: LogMaintenance;
+  readonly retention: RetentionFeatures;
   readonly settings: Settings;
   orderDueWork(): void;
 }
@@ -84,15 +84,17 @@ export class DueWork implements DueWorkApi {
   }
 
   hasOverdue(): boolean {
-    return this.#replica.retention.hasOverdue;
+    return this.#replica.retention.overdue.exist(this.#replica.truncation);
   }
 
   expireOverdue(): void {
-    this.#replica.retention.expireOverdue();
+    this.#replica.retention.overdue.expire(this.#replica.truncation);
   }
 
   isCleaning(): boolean {
-    return this.#replica.cleaner.isRunning || this.#features.compactedKeys.delaysCompaction;
+    return (
+      this.#replica.truncation.cleaner.isRunning || this.#features.compactedKeys.delaysCompaction
+    );
   }
 
   isMoving(): boolean {

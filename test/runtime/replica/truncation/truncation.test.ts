@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
-import { Cleaner } from "../../../../src/runtime/replica/truncation/cleaner.ts";
+import { Truncation } from "../../../../src/runtime/replica/truncation/truncation.ts";
 import { TransferPins } from "../../../../src/runtime/replica/truncation/transfer-pins.ts";
 import type { ReplicaContext } from "../../../../src/runtime/replica/replica-context.ts";
 import { testReplicaContext } from "../../../support/node-context.ts";
@@ -35,22 +35,24 @@ class TurnsOfCheckpoints {
   }
 }
 
-function cleanerOf(context: ReplicaContext): Cleaner {
+function truncationOf(context: ReplicaContext): Truncation {
   const pins = new TransferPins(() => 0);
-  return new Cleaner(context, pins, { covers: () => false }, { covers: () => true });
+  const parts = { compactedKeys: { covers: () => true }, rolls: { abandon: () => undefined } };
+  const tier = { covers: () => false, stop: () => undefined };
+  return new Truncation(context, parts as never, pins, tier as never);
 }
 
-function cleanerWith(checkpoints: TurnsOfCheckpoints): Cleaner {
+function truncationWith(checkpoints: TurnsOfCheckpoints): Truncation {
   const log = { corrupt: [], segments: () => [], start: { last: { index: LogIndex(3) } } };
-  return cleanerOf(testReplicaContext({ log, directory: { checkpoints } }));
+  return truncationOf(testReplicaContext({ log, directory: { checkpoints } }));
 }
 
-describe("the cleaner", () => {
+describe("a truncation", () => {
   it("keeps the checkpoint at the log start and the two newest", async () => {
     const store = new TurnsOfCheckpoints([3, 6, 9, 12, 15]);
-    const cleaner = cleanerWith(store);
-    cleaner.wake();
-    await cleaner.stop();
+    const truncation = truncationWith(store);
+    truncation.wake();
+    await truncation.stop();
     expect(store.indexes).toEqual([3, 12, 15]);
   });
 
@@ -59,9 +61,9 @@ describe("the cleaner", () => {
   it("keeps a checkpoint that is being saved during the pruning", async () => {
     const store = new TurnsOfCheckpoints([3, 6, 9, 12]);
     store.before = () => void store.indexes.push(40);
-    const cleaner = cleanerWith(store);
-    cleaner.wake();
-    await cleaner.stop();
+    const truncation = truncationWith(store);
+    truncation.wake();
+    await truncation.stop();
     expect(store.indexes).toEqual([3, 9, 12, 40]);
   });
 });
@@ -119,23 +121,23 @@ function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {}
       compact,
     },
   });
-  const cleaner = cleanerOf(context);
+  const truncation = truncationOf(context);
   const trim = async (count: number) => {
     state.logStartOffset = segments[count - 1]?.nextOffset ?? Offset(0);
-    cleaner.wake();
+    truncation.wake();
     await turns(20);
   };
-  return { cleaner, trim, runs, segments };
+  return { truncation, trim, runs, segments };
 }
 
 describe("a compaction", () => {
   it("may use the disk space that is free when it begins", async () => {
     const space = { spareBytes: 9000, check: async () => void (space.spareBytes = 4000) };
-    const { cleaner, runs } = trimmedWhileCompacting(space);
-    cleaner.wake();
+    const { truncation, runs } = trimmedWhileCompacting(space);
+    truncation.wake();
     await turns(20);
     expect(runs.map(({ maxBytes }) => maxBytes)).toEqual([4000]);
-    await cleaner.stop();
+    await truncation.stop();
   });
 });
 
@@ -143,8 +145,8 @@ describe("a compaction that delays the deletion of segments", () => {
   // Found by reading: where trims were faster than a run, every run was given up for eight
   // segments, and none ever ended.
   it("is aborted, but the next one may delay twice as many segments", async () => {
-    const { cleaner, trim, runs, segments } = trimmedWhileCompacting();
-    cleaner.wake();
+    const { truncation, trim, runs, segments } = trimmedWhileCompacting();
+    truncation.wake();
     await turns(20);
     expect(runs).toHaveLength(1);
     await trim(9);
@@ -155,6 +157,6 @@ describe("a compaction that delays the deletion of segments", () => {
     await trim(17);
     expect(runs.map(({ aborted }) => aborted)).toEqual([true, true, false]);
     expect(segments).toHaveLength(35);
-    await cleaner.stop();
+    await truncation.stop();
   });
 });

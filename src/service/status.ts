@@ -5,7 +5,7 @@ import { membersOf as namesIn } from "../common/membership.ts";
 import type { Cancel } from "../common/ports.ts";
 import type { RecordedMessage } from "../runtime/observers/message-recorder.ts";
 import type { NodeStatus } from "../runtime/node-api.ts";
-import { NO_SNAPSHOTS } from "../runtime/replica/truncation/maintenance-api.ts";
+import { NO_SNAPSHOTS } from "../runtime/replica/commands/maintenance-api.ts";
 import type { ServerStream } from "../wire/call-network.ts";
 import type {
   StatusRequest,

@@ -5,7 +5,7 @@ import type {
   SegmentSelection,
   SnapshotReport,
   SnapshotStatus,
-} from "../../src/runtime/replica/truncation/maintenance-api.ts";
+} from "../../src/runtime/replica/commands/maintenance-api.ts";
 import type { SettingsApi } from "../../src/runtime/replica/replica-api.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/settings.ts";
 

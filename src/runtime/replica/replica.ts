@@ -20,7 +20,7 @@ import type { ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
 import { RetentionFeatures } from "./features/retention-features.ts";
 import { Truncation } from "./truncation/truncation.ts";
-import { MaintenanceCommands } from "./truncation/maintenance-commands.ts";
+import { MaintenanceCommands } from "./commands/maintenance-commands.ts";
 import { MAX_HELD_BACK_SEGMENTS } from "./truncation/retention.ts";
 import { Rolls } from "./truncation/rolls.ts";
 import { TransferPins } from "./truncation/transfer-pins.ts";

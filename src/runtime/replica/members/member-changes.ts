@@ -24,7 +24,7 @@ import { isEventLoopBusy } from "../../guards/peer-delays.ts";
 import type { AppendAck } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import { membersEntry, settleOf } from "../appends/proposed-entries.ts";
-import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
+import type { SnapshotStatus } from "../commands/maintenance-api.ts";
 import { requireFeature } from "../cluster-versions.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { correctedMembers, describeMembers, diskOf, voterProblem } from "./member-details.ts";

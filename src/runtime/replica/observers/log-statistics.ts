@@ -3,7 +3,7 @@ import type { CompactedLog } from "../../../storage/compaction/index.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import { readersOf } from "../../observers/metrics/computed-metrics.ts";
 import type { NodeMetrics, Series } from "../../observers/metrics/metrics.ts";
-import type { SnapshotStatus } from "../truncation/maintenance-api.ts";
+import type { SnapshotStatus } from "../commands/maintenance-api.ts";
 import { bytesOf, retained, type RetentionInput } from "../truncation/retention.ts";
 
 /** The values from which the gauges of the log are computed each time they are read. */

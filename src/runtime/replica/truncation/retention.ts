@@ -12,7 +12,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import type { Unprocessed } from "../features/holds/consumers.ts";
 import type { Downtime } from "../guards/log-time.ts";
 import { countOverLimit, countReplicated } from "./deletable-segments.ts";
-import { type Timeline, timelineOf } from "./timeline.ts";
+import { type Timeline, timelineOf } from "../guards/timeline.ts";
 
 /** The maximum number of expired segments that are kept for a live follower that lacks them. */
 export const MAX_HELD_BACK_SEGMENTS = 8;

@@ -11,7 +11,7 @@ import type { SegmentStatus } from "../../../../storage/types.ts";
 import type { CleaningJob } from "../../../budgets/cleaning-queue.ts";
 import type { CompactedKeys } from "./compacted-keys.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
-import type { CleanupReason } from "../../truncation/maintenance-api.ts";
+import type { CleanupReason } from "../../commands/maintenance-api.ts";
 import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "../../truncation/retention.ts";
 
 /** A compaction that did not fit is tried again when the free space has grown by this factor. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex } from "../../../../src/common/brand.ts";
-import { timelineOf } from "../../../../src/runtime/replica/truncation/timeline.ts";
+import { timelineOf } from "../../../../src/runtime/replica/guards/timeline.ts";
 import { MAX_PERIODS } from "../../../../src/statemachine/log-state.ts";
-import { segmentsOf } from "./segments.ts";
+import { segmentsOf } from "../truncation/segments.ts";
 
 /** Returns the age of each file's first entry, if each file is a period with these two ends. */
 function ages(ends: readonly (readonly [number, number])[], compactedTo = 0): readonly number[] {

@@ -7,7 +7,7 @@ import {
   type Unprocessed,
   unprocessedText,
 } from "../features/holds/consumers.ts";
-import type { DeletionPlan, Obstacle } from "./deletion-plan.ts";
+import type { DeletionPlan, Obstacle } from "../truncation/deletion-plan.ts";
 import type { SegmentReason, SegmentRetention, SegmentSelection } from "./maintenance-api.ts";
 import {
   bytesOf,
@@ -20,7 +20,7 @@ import {
   type RetentionDecision,
   type RetentionInput,
   uncovered,
-} from "./retention.ts";
+} from "../truncation/retention.ts";
 
 /** Everything that can keep a segment from being deleted. */
 export interface RetentionStatusInput extends RetentionInput {

@@ -13,7 +13,7 @@ import { settingsInForce } from "../cluster-versions.ts";
 import type { Unprocessed, VisibilityCheck } from "../features/holds/consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { stateKeys } from "../features/encryption/stored-texts.ts";
-import type { Truncation } from "./truncation.ts";
+import type { Truncation } from "../truncation/truncation.ts";
 import { diskBytesOf, type LogStatistics } from "../observers/log-statistics.ts";
 import type {
   MaintenanceApi,
@@ -24,7 +24,7 @@ import type {
 } from "./maintenance-api.ts";
 import type { Purges } from "../features/compaction/purges.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
-import type { Rolls } from "./rolls.ts";
+import type { Rolls } from "../truncation/rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
 import type { StoppedState } from "../features/state-machine/stopped-state.ts";
 import type { RetentionFeatures } from "../features/retention-features.ts";

@@ -3,9 +3,16 @@ import { LogIndex, Offset } from "../../../../src/common/brand.ts";
 import {
   type RetentionStatusInput,
   retentionStatusOf,
-} from "../../../../src/runtime/replica/truncation/retention-status.ts";
-import { SEGMENT_REASONS } from "../../../../src/runtime/replica/truncation/maintenance-api.ts";
-import { inputOf, MINUTE_MS, NOW_MS, segmentsOf, settingsOf, withPlan } from "./segments.ts";
+} from "../../../../src/runtime/replica/commands/retention-status.ts";
+import { SEGMENT_REASONS } from "../../../../src/runtime/replica/commands/maintenance-api.ts";
+import {
+  inputOf,
+  MINUTE_MS,
+  NOW_MS,
+  segmentsOf,
+  settingsOf,
+  withPlan,
+} from "../truncation/segments.ts";
 
 function statusLines(changes: Partial<RetentionStatusInput>, node = {}): readonly string[] {
   return retentionStatusOf(withPlan(inputOf(changes), node)).map(

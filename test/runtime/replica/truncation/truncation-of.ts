@@ -1,0 +1,11 @@
+import { Truncation } from "../../../../src/runtime/replica/truncation/truncation.ts";
+import { TransferPins } from "../../../../src/runtime/replica/truncation/transfer-pins.ts";
+import type { ReplicaContext } from "../../../../src/runtime/replica/replica-context.ts";
+
+/** A truncation whose passes run, but which has no leader and no remote storage. */
+export function truncationOf(context: ReplicaContext): Truncation {
+  const pins = new TransferPins(() => 0);
+  const parts = { compactedKeys: { covers: () => true }, rolls: { abandon: () => undefined } };
+  const tier = { covers: () => false, stop: () => undefined };
+  return new Truncation(context, parts as never, pins, tier as never);
+}

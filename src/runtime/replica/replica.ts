@@ -10,20 +10,18 @@ import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
 import type { CoreLoop } from "./core-loop.ts";
 import { Effects } from "./effects.ts";
-import { settingsInForce } from "./cluster-versions.ts";
+import { VersionFollower } from "./cluster-versions.ts";
 import { EntryRepair } from "./repair/entry-repair.ts";
 import { Fitness } from "./guards/fitness.ts";
 import { LeaderDuties } from "./appends/leader-duties.ts";
 import type { Leadership } from "./leadership.ts";
-import { checkpointRoom, withLongerSegments } from "./checkpoints/large-state.ts";
+import { checkpointRoom } from "./checkpoints/large-state.ts";
 import type { ReplicaApi } from "./replica-api.ts";
 import type { RestoredState } from "./checkpoints/checkpoints.ts";
-import { RetentionFeatures } from "./features/retention-features.ts";
 import { Truncation } from "./truncation/truncation.ts";
 import { MaintenanceCommands } from "./commands/maintenance-commands.ts";
-import { MAX_HELD_BACK_SEGMENTS } from "./truncation/retention.ts";
 import { Rolls } from "./truncation/rolls.ts";
-import { TransferPins } from "./truncation/transfer-pins.ts";
+import { maxTransferPinBytes, TransferPins } from "./truncation/transfer-pins.ts";
 import { Features } from "./features/features.ts";
 import { CommittedMembers } from "./members/committed-members.ts";
 import { MemberChanges } from "./members/member-changes.ts";
@@ -56,7 +54,6 @@ export class Replica implements ReplicaApi {
   readonly duties: LeaderDuties;
   readonly rolls: Rolls;
   readonly truncation: Truncation;
-  readonly retention: RetentionFeatures;
   readonly maintenance: MaintenanceCommands;
   readonly snapshotSender: SnapshotSender;
   readonly snapshotReceiver: SnapshotReceiver;
@@ -69,7 +66,7 @@ export class Replica implements ReplicaApi {
   readonly reports: ReplicaReports;
 
   readonly features: Features;
-  // The service and the node reach these features through the replica.
+  // The service, the node and the other parts reach these features through the replica.
   readonly checkHeaders: Features["checkHeaders"];
   readonly compactedKeys: Features["compactedKeys"];
   readonly keyIndex: Features["keyIndex"];
@@ -77,6 +74,7 @@ export class Replica implements ReplicaApi {
   readonly cursors: Features["cursors"];
   readonly queues: Features["queues"];
   readonly dueWork: Features["dueWork"];
+  readonly retention: Features["retention"];
   readonly rest: Rest;
 
   readonly #context: ReplicaContext;
@@ -88,10 +86,10 @@ export class Replica implements ReplicaApi {
   readonly #applier: Applier;
   readonly #effects: Effects;
   readonly #entryRepair: EntryRepair;
+  readonly #version: VersionFollower;
   /** The revision of the state that the parts know. Undefined if they must read it again. */
   #revision: number | undefined;
   #tracedSettings: LogSettings | undefined;
-  #followedVersion = 0;
   #onStateChange: (() => void) | undefined;
   #started = false;
   #ended: Promise<void> = Promise.resolve();
@@ -110,6 +108,7 @@ export class Replica implements ReplicaApi {
     this.proposals = new ProposalQueue(context, this.reader.gate, this);
     this.messages = new PeerMessages(context);
     this.settings = new Settings(context, this.proposals);
+    this.#version = new VersionFollower(context);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
 
@@ -122,15 +121,12 @@ export class Replica implements ReplicaApi {
     this.cursors = features.cursors;
     this.queues = features.queues;
     this.dueWork = features.dueWork;
+    this.retention = features.retention;
     this.rest = context.rest;
 
     // Committed entries change the state, whose checkpoints let the log be truncated.
-    const { consumers, purges, stoppedState, tier } = features;
-    const { proposals, rolls, settings } = this;
-    const parts = { consumers, proposals, purges, rolls, settings, stoppedState };
     const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
-    this.retention = new RetentionFeatures(context, parts, tier);
-    this.truncation = new Truncation(context, this, pins, tier);
+    this.truncation = new Truncation(context, this, pins, features.tier);
     this.#applier = new Applier(context, this.truncation.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
@@ -147,7 +143,9 @@ export class Replica implements ReplicaApi {
     );
 
     // An operator trims the log, and changes its leader and its members.
-    const commanded = { ...parts, retention: this.retention };
+    const { purges, retention, stoppedState } = features;
+    const { proposals, rolls } = this;
+    const commanded = { proposals, purges, retention, rolls, stoppedState };
     this.maintenance = new MaintenanceCommands(context, commanded, this.truncation, [
       this.snapshotSender,
       this.snapshotReceiver,
@@ -345,9 +343,8 @@ export class Replica implements ReplicaApi {
   }
 
   /**
-   * Tells the other parts that all entries up to `index` are applied. Entries that only have
-   * records wake only the parts that wait for records. The order of these calls is visible in the
-   * trace.
+   * Tells the other parts that all entries up to `index` are applied. The order of these calls is
+   * visible in the trace.
    */
   #applied(index: LogIndex, term: Term | undefined): void {
     const { core, leader, progress, state } = this.#context;
@@ -381,7 +378,7 @@ export class Replica implements ReplicaApi {
     }
 
     this.features.keyCheck.follow();
-    this.#followVersion(state.clusterVersion);
+    this.#version.follow(state.clusterVersion);
     this.rest.followVersion(state.clusterVersion, core);
     this.committedMembers.follow();
   }
@@ -410,14 +407,6 @@ export class Replica implements ReplicaApi {
     this.#revision = undefined;
   }
 
-  #followVersion(version: number): void {
-    // More entries may be applied before the disk has stored the version.
-    if (version <= Math.max(this.#followedVersion, this.#context.validation.clusterVersion)) return;
-    this.#followedVersion = version;
-    this.#context.tracer.trace("cluster.upgraded", { version });
-    this.#context.validation.reachedVersion(version).catch(this.#context.fail);
-  }
-
   /**
    * Installs the state of a snapshot that has replaced the whole log or, with `keepSuffix`, only
    * the entries up to the snapshot's last one.
@@ -442,12 +431,4 @@ export class Replica implements ReplicaApi {
     if (keepSuffix) this.#applier.prefixReplaced(last.index);
     this.#onStateChange?.();
   }
-}
-
-function maxTransferPinBytes(context: ReplicaContext, worthBytes: number): number {
-  const { segmentBytes } = withLongerSegments(settingsInForce(context), context.state);
-  // The leader keeps old segments for a follower that is catching up. If the leader's disk is
-  // nearly full, it keeps fewer of them, because room for appends matters more.
-  const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
-  return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
 }

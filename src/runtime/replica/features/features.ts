@@ -6,7 +6,6 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
 import type { SnapshotReceiver } from "../snapshots/receiver.ts";
 import type { Truncation } from "../truncation/truncation.ts";
-import type { RetentionFeatures } from "./retention-features.ts";
 import type { Rolls } from "../truncation/rolls.ts";
 import { CompactedKeys } from "./compaction/compacted-keys.ts";
 import { PurgeDeadline } from "./compaction/purge-deadline.ts";
@@ -18,6 +17,7 @@ import { StoredConsumers } from "./holds/stored-consumers.ts";
 import { KeyIndex } from "./key-index/key-index.ts";
 import { Queues } from "./queues/queues.ts";
 import { RemoteTier } from "./remote-storage/remote-tier.ts";
+import { RetentionFeatures } from "./retention-features.ts";
 import { DueWork } from "./short-runs/due-work.ts";
 import { type HeaderCheck, headerCheckOf } from "./state-machine/embedded-state.ts";
 import { StoppedState } from "./state-machine/stopped-state.ts";
@@ -30,7 +30,6 @@ interface ReplicaParts {
   readonly rolls: Rolls;
   // The parts below are built after the features, so no constructor may read them.
   readonly truncation: Truncation;
-  readonly retention: RetentionFeatures;
   readonly snapshotReceiver: SnapshotReceiver;
   readonly fitness: FitnessApi;
   orderDueWork(): void;
@@ -53,6 +52,7 @@ export class Features {
   readonly checkHeaders: HeaderCheck | undefined;
   readonly stoppedState: StoppedState;
   readonly tier: RemoteTier;
+  readonly retention: RetentionFeatures;
   readonly dueWork: DueWork;
   readonly #context: ReplicaContext;
   readonly #replica: ReplicaParts;
@@ -60,7 +60,7 @@ export class Features {
   #recordWaiters: readonly { applied(): void }[] = [];
 
   constructor(context: ReplicaContext, replica: ReplicaParts) {
-    const { proposals, reader, rolls } = replica;
+    const { proposals, reader, rolls, settings } = replica;
     const wakeDeletion = (): void => replica.truncation.wake();
     const checkRetention = (): void => replica.truncation.checkSoon();
     this.#context = context;
@@ -89,6 +89,10 @@ export class Features {
     this.stoppedState = new StoppedState(context, reader, checkRetention);
 
     this.tier = new RemoteTier(context, replica, wakeDeletion);
+
+    const { consumers, purges, stoppedState } = this;
+    const parts = { consumers, proposals, purges, rolls, settings, stoppedState };
+    this.retention = new RetentionFeatures(context, parts, this.tier);
     this.dueWork = new DueWork(context, replica, this);
   }
 

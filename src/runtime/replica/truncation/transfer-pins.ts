@@ -1,5 +1,9 @@
 import { LogIndex } from "../../../common/brand.ts";
+import { withLongerSegments } from "../checkpoints/large-state.ts";
+import { settingsInForce } from "../cluster-versions.ts";
+import type { ReplicaContext } from "../replica-context.ts";
 import type { PinLimit } from "./deletion-plan.ts";
+import { MAX_HELD_BACK_SEGMENTS } from "./retention.ts";
 
 /** Keeps the entries that one follower needs after its snapshot from being deleted. */
 export interface Pin {
@@ -53,4 +57,13 @@ export class TransferPins {
       release,
     }));
   }
+}
+
+/** Returns how many bytes of entries a pin may keep. */
+export function maxTransferPinBytes(context: ReplicaContext, worthBytes: number): number {
+  const { segmentBytes } = withLongerSegments(settingsInForce(context), context.state);
+  // The leader keeps old segments for a follower that is catching up. If the leader's disk is
+  // nearly full, it keeps fewer of them, because room for appends matters more.
+  const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
+  return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
 }

@@ -16,7 +16,6 @@ import type { StoppedState } from "../state-machine/stopped-state.ts";
 interface ReplicaParts {
   readonly truncation: Truncation;
   readonly proposals: ProposalQueue;
-  readonly retention: RetentionFeatures;
   readonly settings: Settings;
   orderDueWork(): void;
 }
@@ -25,6 +24,7 @@ interface OtherFeatures {
   readonly compactedKeys: CompactedKeys;
   readonly purges: Purges;
   readonly queues: Queues;
+  readonly retention: RetentionFeatures;
   readonly stoppedState: StoppedState;
   readonly tier: RemoteTier;
 }
@@ -84,11 +84,11 @@ export class DueWork implements DueWorkApi {
   }
 
   hasOverdue(): boolean {
-    return this.#replica.retention.overdue.exist(this.#replica.truncation);
+    return this.#features.retention.overdue.exist(this.#replica.truncation);
   }
 
   expireOverdue(): void {
-    this.#replica.retention.overdue.expire(this.#replica.truncation);
+    this.#features.retention.overdue.expire(this.#replica.truncation);
   }
 
   isCleaning(): boolean {

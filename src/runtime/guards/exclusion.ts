@@ -53,7 +53,7 @@ export class Exclusion {
     const { nodeId, options } = this.#defaultLog.context;
     const { peerAddress = "HOST:PORT" } = options;
     const add = `balsa members add ${nodeId} ${peerAddress}`;
-    if (this.#defaultLog.recoveredReplica?.wasMember === false) {
+    if (this.#defaultLog.recoveredReplica?.committedMembers.wasMember === false) {
       this.#notAdded = `is not added yet: run \`${add}\``;
       return;
     }

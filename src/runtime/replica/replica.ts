@@ -250,10 +250,6 @@ export class Replica implements ReplicaApi {
     this.#onStateChange = listener;
   }
 
-  get wasMember(): boolean {
-    return this.committedMembers.wasMember;
-  }
-
   /** Answers a peer that asks whether this node has an entry that the peer lacks. */
   fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
     this.messages.confirmations.asked(from, request);

@@ -11,7 +11,8 @@ import type { LogWriter } from "./writer.ts";
 
 /**
  * Moves the start of the log, by deleting whole segments or replacing them with a snapshot. The
- * segments are removed first from memory, then from the hard state, and then from the disk.
+ * segments are removed first from memory, then from the hard state, and then from the disk. Besides
+ * the term and the vote, the hard state names the first segment.
  */
 export class LogStartMover {
   readonly #contents: LogContents;

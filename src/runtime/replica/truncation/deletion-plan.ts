@@ -24,7 +24,7 @@ export interface DeletionInput<Pin extends PinLimit = PinLimit> {
   /** Whether this node has itself found the segment in remote storage. */
   readonly isVerified: (segment: SegmentStatus) => boolean;
   readonly transferPins: readonly Pin[];
-  /** The first entry of the segments that the node's embedded state still reads. */
+  /** The first entry of the segments that a program's own state machine still reads. */
   readonly pinnedByState: LogIndex | undefined;
 }
 
@@ -45,7 +45,7 @@ export interface DeletionPlan<Pin extends PinLimit = PinLimit> {
 
 /**
  * Decides which segments this node deletes, once the entries of `decideRetention` are committed.
- * The cleaner carries the plan out, and `segments list`, `snapshot trigger` and `check` show it.
+ * `Truncation` carries the plan out, and `segments list`, `snapshot trigger` and `check` show it.
  */
 export function planDeletion<Pin extends PinLimit>(input: DeletionInput<Pin>): DeletionPlan<Pin> {
   const { parts, pinnedByState, remoteSince, transferPins } = input;
@@ -89,7 +89,7 @@ function candidatesOf(input: DeletionInput): readonly SegmentStatus[] {
 }
 
 /**
- * Returns the offsets that would become unlocated if the segments up to `last` were deleted. That
+ * Returns the offsets that no read could find if the segments up to `last` were deleted. That
  * happens if remote storage begins after a compacted log, which would then not reach the segments.
  */
 function gapWithout(parts: LogParts, last: SegmentStatus | undefined): OffsetRange | undefined {

@@ -276,15 +276,15 @@ function heldBack(
     (slow, next) => (slow === undefined || next.matchIndex < slow.matchIndex ? next : slow),
     undefined,
   );
-  const needed = countReplicated(
+  const replicated = countReplicated(
     going,
     live.map(({ matchIndex }) => matchIndex),
   );
 
   const limit = MAX_HELD_BACK_SEGMENTS * segmentLimit(settings);
-  let bytes = bytesOf(going.slice(needed));
-  let goes = needed;
-  for (const segment of going.slice(needed)) {
+  let bytes = bytesOf(going.slice(replicated));
+  let goes = replicated;
+  for (const segment of going.slice(replicated)) {
     if (bytes <= limit) break;
     bytes -= segment.bytes;
     goes++;

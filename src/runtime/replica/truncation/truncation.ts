@@ -56,8 +56,11 @@ interface Parts {
  * 5. It deletes their files.
  * 6. It tells its Raft core where the log now begins.
  *
+ * The entry `snapshot` is only a mark. What the paper calls a snapshot is the checkpoint of step 4.
+ * Records are the clients' data inside the entries, and are numbered by offsets of their own.
+ *
  * In the paper each node decides alone. Here clients read the log itself, so all nodes must agree
- * on where it starts. For a plain log, skip the calls of `#features`, `cleaner` and `#tier`.
+ * on where it starts. For a plain log, skip the calls of `#features`, `cleaner` and `#remoteTier`.
  */
 export class Truncation {
   readonly checkpointer: Checkpointer;
@@ -68,7 +71,7 @@ export class Truncation {
   readonly #rolls: Rolls;
   readonly #pins: TransferPins;
   readonly #features: RetentionFeatures;
-  readonly #tier: RemoteTier;
+  readonly #remoteTier: RemoteTier;
   readonly #trace: TruncationTrace;
   /** Runs `#pass` in the background, one at a time. */
   readonly #task: BackgroundTask;
@@ -88,7 +91,7 @@ export class Truncation {
     this.#rolls = parts.rolls;
     this.#pins = pins;
     this.#features = parts.retention;
-    this.#tier = tier;
+    this.#remoteTier = tier;
     this.#trace = new TruncationTrace(context);
 
     this.#task = new BackgroundTask(context, { step: () => this.#tryPass(), retryMs: RETRY_MS });
@@ -109,7 +112,7 @@ export class Truncation {
     else this.checkRetention();
 
     this.wake();
-    this.#tier.wake();
+    this.#remoteTier.wake();
   }
 
   /** Step 1: the leader decides. The replica also calls this periodically. */
@@ -172,7 +175,7 @@ export class Truncation {
     if (!hasMoved) return;
 
     this.wake();
-    this.#tier.wake();
+    this.#remoteTier.wake();
   }
 
   /** Starts a pass in the background. A pass that finds no work does no harm. */
@@ -225,6 +228,7 @@ export class Truncation {
 
     // Step 6: from now on, the core sends a snapshot to a follower that lacks these entries.
     core.post({ type: "prefixTruncated", last: lastIncluded });
+    // Corrupt entries may have gone with the segments.
     core.post({ type: "faultyChanged", first: unrepaired.firstFaulty?.index });
     this.#trace.deleted(gone, this.cleaner.compactor.isOn);
   }
@@ -239,7 +243,7 @@ export class Truncation {
       appliedIndex: state.appliedIndex,
       remoteSince: state.remote?.since ?? 0,
       uploadedTo: state.remote?.segments.at(-1)?.lastIndex ?? 0,
-      isVerified: (segment) => this.#tier.covers(segment),
+      isVerified: (segment) => this.#remoteTier.covers(segment),
       transferPins: this.#pins.limits(),
       pinnedByState: pinnedByState(this.#context),
     });
@@ -324,7 +328,7 @@ export class Truncation {
   async stop(): Promise<void> {
     this.isStopped = true;
     this.checkpointer.stop();
-    this.#tier.stop();
+    this.#remoteTier.stop();
     this.#rolls.abandon(new LogError("CLOSED", "the node is shutting down"));
     await this.cleaner.stop();
   }

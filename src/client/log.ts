@@ -19,7 +19,8 @@ import { LogProducer, type Producer, type Writer, type WriterOwner } from "./pro
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
 import { TAIL_OPTIONS, type TailOptions } from "./reading/read-options.ts";
-import type { Codec } from "./record.ts";
+import { type ReadCallOptions, RecordReader } from "./reading/read-records.ts";
+import type { Codec, LogRecord } from "./record.ts";
 import { type Tail, TailIterator } from "./reading/tail.ts";
 import {
   CHANGE_CALL,
@@ -41,7 +42,7 @@ export interface LogOffsets {
 
 /**
  * One log of the cluster. Once the log is deleted, all calls fail with `LOG_NOT_FOUND`, even if a
- * new log gets the same name.
+ * new log gets the same name. Programs may implement this interface, so it gains no members.
  */
 export interface Log {
   readonly name: string;
@@ -68,6 +69,22 @@ export interface Log {
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
 }
 
+/** A log as Balsa returns it. Later releases may add members to this type. */
+export interface BalsaLog extends Log {
+  /**
+   * Returns up to `count` records from `offset` on, and never waits for new ones. There are fewer
+   * only at the end of the log. In a compacted log, they are the next records that are left.
+   * @param count default 1
+   * @throws LogError OFFSET_TRIMMED if the offset is before the start of the log
+   */
+  read<V = Uint8Array>(
+    offset: number,
+    count?: number,
+    options?: ReadCallOptions<V>,
+  ): Promise<LogRecord<V>[]>;
+  on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaLog;
+}
+
 /** The busy producers, and the open groups and workers of a client, in all its logs. */
 export class OpenWriters implements WriterOwner {
   readonly #held = new Set<Writer>();
@@ -91,14 +108,16 @@ export class OpenWriters implements WriterOwner {
   }
 }
 
-export class LogHandle implements Log {
+export class LogHandle implements BalsaLog {
   readonly admin: Admin;
   readonly #context: ClientContext;
   readonly #writers: OpenWriters;
+  readonly #reader: RecordReader;
 
   constructor(context: ClientContext, writers: OpenWriters) {
     this.#context = context;
     this.#writers = writers;
+    this.#reader = new RecordReader(context);
     this.admin = createAdmin(context);
   }
 
@@ -130,6 +149,16 @@ export class LogHandle implements Log {
   queue<V = Uint8Array>(name: string, options: QueueOptions<V> = {}): Queue<V> {
     this.#checkOpen();
     return new LogQueue<V>(this.#context, name, options, this.#writers.workers);
+  }
+
+  async read<V = Uint8Array>(
+    offset: number,
+    count?: number,
+    options?: ReadCallOptions<V>,
+  ): Promise<LogRecord<V>[]> {
+    this.#checkOpen();
+    warnOfFurtherPartitions(this.#context, "reads");
+    return this.#reader.read(offset, count ?? 1, options ?? {});
   }
 
   tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V> {

@@ -316,7 +316,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
 const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(tls|token|clusterId|retry)$/, "It belongs in the first argument of connect()."],
   [/^(timeoutMs|signal)$/, "It is an option of single calls, as in connect(to, { timeoutMs })."],
-  [/^codec$/, "It is an option of producer(), tail(), view(), group() and queue()."],
+  [/^codec$/, "It is an option of producer(), read(), tail(), view(), group() and queue()."],
   [/^log$/, "client.log(name) chooses the log."],
   [/^(untilEmpty|drain|burst)$/i, "A worker runs until its signal aborts."],
   [/^dryRun$/i, "Only the changes of members have a dry run."],

@@ -223,6 +223,9 @@ export const LIMITED_CALLS: Readonly<Record<string, Prepare>> = {
   connect: ofClient((_client, limit, { host }) => host.connect({}, limit)),
   offsets: ofClient((_client, limit, { log }) => log.offsets(limit)),
   tail: ofClient((_client, limit, { log }) => valuesOf(log, limit)),
+  read: ofClient(async (_client, limit, { key, log, offset }) =>
+    expect(await log.read(offset, 1, limit)).toMatchObject([{ key }]),
+  ),
   append: ofProducer(
     (producer, limit, { key }) => producer.append({ key, value: "a" }, limit),
     values,

@@ -1,13 +1,19 @@
 import { expect } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
-import { type Client, codecs, type Log, type TailOptions } from "../../src/client/index.ts";
+import {
+  type BalsaLog,
+  type BalsaClient,
+  codecs,
+  type Log,
+  type TailOptions,
+} from "../../src/client/index.ts";
 import type { Clock, Scheduler } from "../../src/common/ports.ts";
 import type { Caller, FaultRig } from "./fault-rig.ts";
 
 export interface CallSetting {
-  readonly client: Client;
+  readonly client: BalsaClient;
   readonly host: { readonly clock: Clock; readonly process: { readonly scheduler: Scheduler } };
-  readonly log: Log;
+  readonly log: BalsaLog;
   /**
    * A unique key, which also serves as a name. The log's last record has this key and the value
    * "given", and is at `offset`.
@@ -81,6 +87,16 @@ export const PUBLIC_CALLS: Readonly<Record<string, PublicCall>> = {
     async run({ key, log, offset }) {
       expect(await valuesOf(log, { key })).toEqual(["given"]);
       expect(await valuesOf(log, { from: { offset } })).toEqual(["given"]);
+    },
+  },
+  read: {
+    async run({ log, offset }) {
+      for (let count = 1; count <= 4; count++) {
+        expect(await log.read(offset, count, { codec })).toMatchObject([
+          { offset, value: "given" },
+        ]);
+      }
+      expect(await log.read(offset + 2)).toEqual([]);
     },
   },
   view: {
@@ -168,7 +184,7 @@ export async function tryCall(
   { connect, host }: Caller,
   call: PublicCall,
 ): Promise<void> {
-  let client: Client | undefined;
+  let client: BalsaClient | undefined;
   try {
     await tryCallOn(orders, host, async () => (client = await connect()), call);
   } finally {
@@ -180,7 +196,7 @@ export async function tryCall(
 export async function tryCallOn(
   orders: Log,
   host: CallSetting["host"],
-  connect: () => Promise<Client>,
+  connect: () => Promise<BalsaClient>,
   { prepare, run, writes = [] }: PublicCall,
 ): Promise<void> {
   const key = `run${(await orders.offsets()).highWatermark}x`;

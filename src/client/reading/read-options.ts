@@ -83,6 +83,9 @@ export interface BatchesOptions {
   readonly maxRecords?: number | undefined;
 }
 
+/** This is twice the default size limit of a producer's batch, so that one read is enough. */
+export const DEFAULT_MAX_BYTES = 512 * 1024;
+
 export const FROM_NAMES: Names<Exclude<From, string>> = onlyOneOf({
   offset: true,
   last: true,
@@ -264,6 +267,15 @@ function count(name: string, value: number): void {
 function checkTime(name: string, time: number | Date): void {
   if (Number.isSafeInteger(Number(time)) && Number(time) >= 0) return;
   throw invalid(`${name} is ${shownOption(time)}`, TIME_HINT);
+}
+
+/** @throws LogError CORRUPT if a batch begins after `position`, and no compaction explains it */
+export function refuseHole(position: number, baseOffset: number, compactedTo: number): void {
+  if (baseOffset > position && baseOffset > compactedTo) {
+    throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
+      hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
+    });
+  }
 }
 
 /** Asks a node for the start and end of the log, and optionally for the offset at a time. */

@@ -24,11 +24,13 @@ import {
   type BatchesOptions,
   checkBatchesOptions,
   checkTailOptions,
+  DEFAULT_MAX_BYTES,
   hasRecordAt,
   isLastOfKey,
   type KeyFilter,
   keyFilter,
   offsetOf,
+  refuseHole,
   type TailOptions,
   timeOf,
 } from "./read-options.ts";
@@ -125,8 +127,6 @@ interface Unpacked {
   readonly fault?: LogError;
 }
 
-/** This is twice the default size limit of a producer's batch, so that one read is enough. */
-const DEFAULT_MAX_BYTES = 512 * 1024;
 /** The client gives up on a node whose first message takes longer than this: it may be paused. */
 const BEGIN_TIMEOUT_MS = 5000;
 
@@ -567,11 +567,7 @@ export class TailIterator<V> implements Tail<V> {
       const to = this.#end ?? Infinity;
       if (baseOffset >= to) return;
 
-      if (baseOffset > position && baseOffset > compactedTo) {
-        throw new LogError("CORRUPT", `after offset ${position - 1} came ${baseOffset}`, {
-          hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
-        });
-      }
+      refuseHole(position, baseOffset, compactedTo);
 
       if (timestamp >= (this.#startMs ?? 0)) this.#startMs = undefined;
       if (this.#startMs === undefined) {

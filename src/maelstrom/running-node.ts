@@ -16,7 +16,7 @@ import { JsonPeerTransport, TRANSPORT_TYPES } from "./peer-transport.ts";
 import { CommandApplier } from "./command-applier.ts";
 import { ReplicatedService } from "./replicated-service.ts";
 import type { RequestContext } from "./requests.ts";
-import { SegmentListing } from "./segment-listing.ts";
+import { type ListingForm, SegmentListing } from "./segment-listing.ts";
 
 /** The contents of `init`. */
 export interface InitMessage {
@@ -62,7 +62,13 @@ export class RunningNode {
     );
     this.#leader = new LeaderCalls(node.defaultLog, calls);
     this.#waiter = new StateWaiter(node.defaultLog, clock, scheduler);
-    this.#segments = new SegmentListing(node.defaultLog, this.#applier, this.#waiter, clock);
+    this.#segments = new SegmentListing(
+      node.defaultLog,
+      this.#applier,
+      this.#waiter,
+      clock,
+      ports.listingForm,
+    );
 
     this.ready = this.#waiter.untilHealthy(FORMED_WITHIN_MS);
     this.#applier.start();
@@ -147,4 +153,6 @@ export interface AdapterPorts extends Omit<NodePorts, "transport"> {
   readonly named: (nodeId: string) => void;
   /** Returns the data directory of the node with this name. */
   readonly dataDirectoryOf: (nodeId: string) => string;
+  /** The form in which `wal_segment_info` lists segments. */
+  readonly listingForm: ListingForm;
 }

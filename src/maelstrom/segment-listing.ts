@@ -9,13 +9,19 @@ import type { CommandApplier } from "./command-applier.ts";
 /** The longest wait for a closed segment to be sealed. */
 const SEALED_WITHIN_MS = 1000;
 
-/** One segment as the exercise shows it. */
+/** The exercise names a file by its first offset, with at least this many digits. */
+const EXERCISE_DIGITS = 8;
+
+/** Balsa's own way to list a segment, or that of the exercise on segmented logs. */
+export type ListingForm = "balsa" | "exercise";
+
+/** One item of the answer. */
 interface ShownSegment {
   readonly file: string;
   readonly start_offset: Offset;
-  /** The offset after the segment's last record. */
-  readonly end_offset: Offset;
-  /** The total size of the entries that hold records. */
+  /** The offset after the segment's last record, or in the exercise's form that of the record. */
+  readonly end_offset: number;
+  /** The total size of the entries that hold records, or in the exercise's form of the file. */
   readonly size_bytes: number;
   readonly sealed: boolean;
 }
@@ -26,6 +32,7 @@ export class SegmentListing {
   readonly #applier: CommandApplier;
   readonly #waiter: StateWaiter;
   readonly #clock: Clock;
+  readonly #form: ListingForm;
   #waiting: (() => void)[] = [];
 
   constructor(
@@ -33,7 +40,9 @@ export class SegmentListing {
     applier: CommandApplier,
     waiter: StateWaiter,
     clock: Clock,
+    form: ListingForm,
   ) {
+    this.#form = form;
     this.#clock = clock;
     this.#log = log;
     this.#applier = applier;
@@ -59,7 +68,7 @@ export class SegmentListing {
     const active = segments.find(({ state }) => state === "active");
     return {
       segments: segments.filter(isShown).map((segment) => this.#shown(segment)),
-      active_segment: active?.file ?? null,
+      active_segment: active === undefined ? null : this.#shown(active).file,
     };
   }
 
@@ -69,7 +78,17 @@ export class SegmentListing {
     }
   }
 
-  #shown({ file, baseOffset, nextOffset, state, firstIndex }: SegmentStatus): ShownSegment {
+  #shown({ file, baseOffset, nextOffset, state, firstIndex, bytes }: SegmentStatus): ShownSegment {
+    if (this.#form === "exercise") {
+      return {
+        file: `${String(baseOffset).padStart(EXERCISE_DIGITS, "0")}.log`,
+        start_offset: baseOffset,
+        end_offset: nextOffset - 1,
+        size_bytes: bytes,
+        sealed: state === "sealed",
+      };
+    }
+
     return {
       file,
       start_offset: baseOffset,

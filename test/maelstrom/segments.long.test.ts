@@ -1,4 +1,7 @@
-import { describe, expect, it } from "vitest";
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { byTier } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 import { answersTo, INIT, request, speak } from "./speak.ts";
@@ -107,6 +110,47 @@ describe("the segment exercise", () => {
       ...sizes.map(([, text]) => ({ type: "error", code: 12, text })),
       { type: "log_append_ok", offset: 0 },
     ]);
+  });
+});
+
+describe("the segment exercise with --exercise", () => {
+  it("lists short names, the offsets of the last records and the sizes of the files", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-exercise-"));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const appends = Array.from({ length: 30 }, (_, at) => append(`value ${at}`, at));
+
+    const flags = ["--exercise", "--data-dir", directory];
+    const said = await speak([INIT, config(1024), ...appends, info], flags);
+
+    const files = readdirSync(directory, { recursive: true, encoding: "utf8" })
+      .filter((path) => path.endsWith(".log"))
+      .map((path) => ({
+        start: Number.parseInt(basename(path), 10),
+        bytes: statSync(join(directory, path)).size,
+      }))
+      .toSorted((a, b) => a.start - b.start);
+    const segments = files.map(({ start, bytes }, at) => ({
+      file: `${String(start).padStart(8, "0")}.log`,
+      start_offset: start,
+      end_offset: (files[at + 1]?.start ?? appends.length) - 1,
+      size_bytes: bytes,
+      sealed: at < files.length - 1,
+    }));
+    expect(segments.length).toBeGreaterThan(2);
+    expect(answersTo(said, "c1").at(-1)).toEqual({
+      type: "wal_segment_info_ok",
+      segments,
+      active_segment: segments.at(-1)?.file,
+    });
+  });
+
+  it("lets an empty segment end before its start", async () => {
+    const [answer] = answersTo(await speak([INIT, info], ["--exercise"]), "c1");
+
+    expect(answer).toMatchObject({
+      segments: [{ file: "00000000.log", start_offset: 0, end_offset: -1, sealed: false }],
+      active_segment: "00000000.log",
+    });
   });
 });
 

@@ -33,13 +33,17 @@ export const maelstrom = defineCommand({
       describe:
         "Keep the data in DIR/<node id>, and continue from it; default: delete it at the end",
     },
+    exercise: {
+      type: "boolean",
+      describe: "List segments as the exercise does: 00001000.log, last offset, size of the file",
+    },
     ...logFormatFlag,
   },
   examples: [
     ["maelstrom", "a node that reads its configuration from stdin"],
     ["maelstrom --data-dir data/workbench", "one that keeps its log"],
   ],
-  async run({ dataDir, logFormat }) {
+  async run({ dataDir, exercise, logFormat }) {
     exitWhenReaderLeaves();
     const [{ MaelstromNode }, { nodeFileSystem }, { openNodeLogger }] = await Promise.all([
       import("../../maelstrom/maelstrom-node.ts"),
@@ -66,6 +70,7 @@ export const maelstrom = defineCommand({
       complain,
       named: (nodeId) => logger.rename(nodeId),
       dataDirectoryOf: (nodeId) => join(directory, nodeId),
+      listingForm: exercise ? "exercise" : "balsa",
     });
 
     const lines = new LineSplitter(MAX_LINE_BYTES, () =>

@@ -327,9 +327,19 @@ describe("a project with the package of a checkout that was not built", () => {
       expect(JSON.parse(report)).toMatchObject({ numPassedTests: 1 });
     });
 
-    it("has the types of each export for TypeScript 5 with CommonJS", async () => {
+    it("lets a program find the schemas and the manifest", async () => {
+      const files = ["proto/balsa/log/v1/log.proto", "package.json"];
+
+      for (const file of files) {
+        const found = await run(suite, "node", "-p", `require.resolve("balsa/${file}")`);
+        expect(readFileSync(found.trim(), "utf8")).toBe(readFileSync(file, "utf8"));
+      }
+    });
+
+    it("has the types of each exported module for TypeScript 5 with CommonJS", async () => {
       const manifest = readFileSync(join(installed, "package.json"), "utf8");
-      const paths = Object.keys((JSON.parse(manifest) as { exports: object }).exports);
+      const exported = Object.keys((JSON.parse(manifest) as { exports: object }).exports);
+      const paths = exported.filter((path) => !["./proto/*", "./package.json"].includes(path));
       const lines = paths.map((path, at) => `export * as part${at} from "balsa${path.slice(1)}";`);
       await writeFile(join(suite, "parts.ts"), lines.join("\n"));
 

@@ -35,7 +35,8 @@ const NO_EFFECT: Readonly<Record<string, string>> = {
   "log.flush.interval.messages": ALWAYS_SYNCED,
   "log.flush.interval.ms": ALWAYS_SYNCED,
   "log.performance.mmap.indices": "indexes are read through a cache, not mapped into memory",
-  "log.performance.zero.copy": "frames are always sent as they are stored, without being decoded",
+  "log.performance.zero.copy":
+    "a node copies what it sends, and decodes the records unless the reader asks for raw frames",
 };
 
 const FOREIGN: Readonly<Record<string, string>> = {

@@ -106,7 +106,7 @@ describe("a file with the section segmented_log", () => {
       /^f:2: .*index_interval" has no effect/,
       /^f:3: .*check_interval" has no effect/,
       /^f:5: .*mmap_indices" has no effect/,
-      /^f:5: .*zero_copy" has no effect/,
+      /^f:5: .*zero_copy" has no effect.*decodes the records unless/,
       /^f:5: .*deflate in place of lz4/,
       /^f:4: .*enabled" has no effect: .*strategy" turns compaction off/,
     ];

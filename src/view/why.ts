@@ -318,14 +318,14 @@ function votesFor(
 /** The explanation of each reason that `segments info` gives. */
 const SEGMENT_TEXTS: Readonly<Record<string, string>> = {
   active: "New entries are written here.",
-  "not sealed yet": "It is full, and its last entries are not committed yet.",
+  "not sealed yet": "A newer segment has begun, but this node has not sealed this one yet.",
   "no snapshot covers it": "No snapshot covers its entries yet, so a new node would need them.",
   retained: "The settings for retention keep it.",
   unprocessed: "Retention waits until queues, groups or a program have processed its records.",
   "held back for a follower": "A follower that is behind still needs its entries.",
   "pinned by a transfer": "A snapshot that is being sent needs it.",
-  "waits for compaction": "It is compacted next.",
-  compacted: "It holds only the newest record of each key.",
+  "waits for compaction": "A snapshot covers it, but this node has not compacted it yet.",
+  compacted: "A compaction wrote it. It may still hold records that newer ones replace.",
   "goes next": "Nothing keeps it: it is deleted next.",
 };
 

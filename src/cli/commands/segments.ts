@@ -182,7 +182,7 @@ function describe(where: string, segment: SegmentView): string {
   const { file, state, baseOffset, nextOffset, firstIndex, lastIndex, bytes } = segment;
   const { records, reason, explanation, keyIds = [], storedBytes, goesAt } = segment;
   const held =
-    records === undefined ? "some are compacted away" : `${formatCount(records)} records`;
+    records === undefined ? "some may be compacted away" : `${formatCount(records)} records`;
   const offsets = nextOffset === baseOffset ? "none" : `${baseOffset} to ${nextOffset - 1}`;
 
   const rows: [string, string][] = [

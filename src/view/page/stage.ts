@@ -48,10 +48,10 @@ const LINGER_MS = 400;
 const LIVE_LINGER_MS = 1500;
 
 const SEGMENT_TEXTS: Readonly<Record<SegmentPicture["state"], string>> = {
-  active: "New entries go here until it is full.",
-  closed: "It is full, and is sealed once all its entries are committed.",
+  active: "New entries go here until the next segment begins.",
+  closed: "It takes no more entries, and is sealed once all its entries are committed.",
   sealed: "It never changes again, and is equal byte for byte on every node.",
-  compacted: "It is part of the snapshot, and has only the newest record of each key.",
+  compacted: "A compaction wrote it. It is part of the snapshot.",
   remote: "Only the remote storage has it. This node reads it from there.",
 };
 

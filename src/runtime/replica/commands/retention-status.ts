@@ -12,6 +12,7 @@ import type { SegmentReason, SegmentRetention, SegmentSelection } from "./mainte
 import {
   bytesOf,
   decideRetention,
+  hasRecords,
   isSealed,
   MAX_HELD_BACK_SEGMENTS,
   newestMs,
@@ -25,9 +26,13 @@ import {
 /** Everything that can keep a segment from being deleted. */
 export interface RetentionStatusInput extends RetentionInput {
   readonly plan: DeletionPlan;
+  /** Why this node does not compact what the snapshot covers, and what the operator can do. */
+  readonly whyNotCompacted?: string | undefined;
 }
 
 type Why = readonly [SegmentReason, string];
+
+const TRIMMED: Why = ["goes next", "it is below the log start"];
 
 /** Explains for every segment, compacted ones first, why it exists and when it will be deleted. */
 export function retentionStatusOf(
@@ -124,12 +129,13 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   const { decision, expiredAt } = survey;
   const at = expiredAt.get(segment) ?? -1;
   if (at >= 0 && at < decision.goes) {
-    return ["goes next", `${decision.expired[at]?.why} no longer keeps it`];
+    const limit = decision.expired[at]?.why;
+    return limit === "trimmed" ? TRIMMED : ["goes next", `${limit} no longer keeps it`];
   }
   if (at >= 0) return heldBack(input, decision);
 
   if (survey.awaited.has(segment)) return ["unprocessed", survey.whyAwaited];
-  if (compacted) return ["compacted", `holds the newest record of each of its keys`];
+  if (compacted) return ["compacted", "a compaction wrote it; it may still hold replaced records"];
   return stays(input, survey, segment);
 }
 
@@ -138,7 +144,7 @@ function inPlan(input: RetentionStatusInput, segment: SegmentStatus): Why | unde
   const isIn = (list: readonly SegmentStatus[]): boolean =>
     segment.lastIndex <= (list.at(-1)?.lastIndex ?? 0);
   if (!isIn(going)) return obstacle && isIn(waiting) ? whyWaiting(obstacle) : undefined;
-  if (segment.nextOffset <= input.logStartOffset) return ["goes next", "it is below the log start"];
+  if (segment.nextOffset <= input.logStartOffset) return TRIMMED;
   if (segment.lastIndex <= input.compactedTo) return ["goes next", "it is compacted"];
   return ["goes next", "the remote storage has it, and local.retention keeps no copy"];
 }
@@ -171,9 +177,9 @@ function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDeci
 }
 
 function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
-  const { settings, snapshotMark } = input;
+  const { settings, snapshotMark, whyNotCompacted } = input;
   if (compacts(settings) && segment.lastIndex <= snapshotMark.index) {
-    return ["waits for compaction", `snapshot ${snapshotMark.index} covers it`];
+    return ["waits for compaction", whyNotCompacted ?? `snapshot ${snapshotMark.index} covers it`];
   }
   if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
 
@@ -201,7 +207,7 @@ function ageReason(
   // This is so in a leader's first seconds too, when no clock is wrong.
   if (nowMs === undefined) return `${keeps}, but a majority has yet to confirm the leader's time`;
   const age = ageText(Math.max(0, nowMs - newestMs(input, segment)));
-  return `${keeps}, its newest record is ${age} old`;
+  return `${keeps}, its newest ${hasRecords(segment) ? "record" : "entry"} is ${age} old`;
 }
 
 function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey): string {

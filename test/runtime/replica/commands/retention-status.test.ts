@@ -73,6 +73,18 @@ describe("the retention status of a segment", () => {
     );
   });
 
+  it("says that a trimmed segment is below the log start, also before a snapshot covers it", () => {
+    expect(statusLines({ logStartOffset: Offset(10) })[0]).toBe(
+      "0.log goes next: it is below the log start",
+    );
+  });
+
+  it("gives the age of an entry if the segment has no record", () => {
+    const segments = segmentsOf(2).map((one) => ({ ...one, nextOffset: one.baseOffset }));
+    const settings = settingsOf({ retentionMs: 600_000 });
+    expect(statusLines({ segments, settings })[0]).toContain("its newest entry is");
+  });
+
   it("says that it is held back for a follower, or pinned by a transfer", () => {
     const settings = settingsOf({ retentionBytes: 4000 });
     const followers = [{ peer: "n3", matchIndex: LogIndex(5), live: true }];
@@ -106,6 +118,7 @@ describe("the retention status of a segment", () => {
       plan: withPlan(inputOf({})).plan,
     });
     expect(statuses[0]).toMatchObject({ reason: "compacted", segment: compacted[0] });
+    expect(statuses[0]?.explanation).toContain("may still hold replaced records");
     for (const { reason } of statuses) expect(SEGMENT_REASONS).toContain(reason);
   });
 

@@ -236,8 +236,8 @@ export class Compactor {
   }
 
   get obstacle(): CleanupReason | undefined {
-    const { state } = this.#context;
-    if (this.#skipped?.upTo !== state.snapshotMark.index) return undefined;
+    const { settings } = this.#context.state;
+    if (this.#skipped === undefined || !settings || !this.#wasSkipped(settings)) return undefined;
     const { dirtyRatio, ratio } = this.#skipped;
     const percent = Math.floor(dirtyRatio * 1000) / 10;
     const explanation =

@@ -108,6 +108,13 @@ const OVERVIEW: readonly Chart[] = [
     "percentunit",
     `balsa_disk_free_bytes${OF_NODES} / balsa_disk_total_bytes${OF_NODES}`,
   ),
+  chart(
+    "Write amplification",
+    "Bytes written into the journal and the segments, for each byte of the segments.",
+    "short",
+    `1 + rate(balsa_wal_journal_written_bytes_total${OF_NODES}${RATE}) / ` +
+      `(rate(balsa_wal_written_bytes_total${OF_NODES}${RATE}) > 0)`,
+  ),
   chart("Nodes that answer", "Targets of the cluster.", "short", `sum(up${OF_CLUSTER})`),
 ];
 
@@ -132,6 +139,10 @@ function chartOf({ name, help, kind }: ServedMetric): Chart {
   const unit = units[measure] ?? "short";
   const isOfNode = OF_WHOLE_NODE.some((names) => names.test(name));
   const chosen = (series: string) => (isOfNode ? series : ofLogs(series));
+  // The overview has the chart with the plain title. This ratio is a factor, and not a share.
+  if (name === "balsa_write_amplification_ratio") {
+    return chart(`${title} of compaction`, help, "short", chosen(`${name}${OF_NODES}`));
+  }
   if (kind === "histogram") {
     const rate = `sum by (le, instance, log) (rate(${name}_bucket${OF_NODES}${RATE}))`;
     const queries = [0.5, 0.99].map((share) => ({

@@ -24,7 +24,12 @@ export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
   });
 }
 
-/** Refreshes the lags of all groups and queues, before the metrics are read. Never rejects. */
+/** Refreshes the figures that need a read of a log, before the metrics are read. Never rejects. */
 export async function measureForMetrics(node: NodeApi): Promise<void> {
-  await Promise.all([measureLags(node), ...node.logs().map((log) => surveySources(node, log))]);
+  const logs = node.logs();
+  await Promise.all([
+    measureLags(node),
+    ...logs.map((log) => surveySources(node, log)),
+    ...logs.flatMap((log) => log.recoveredReplica?.maintenance.measureOldestRecord() ?? []),
+  ]);
 }

@@ -29,6 +29,10 @@ export class FakeMaintenance implements MaintenanceApi {
     check: () => undefined,
   };
 
+  measureOldestRecord(): Promise<void> {
+    return Promise.resolve();
+  }
+
   diskBytes(): number {
     return 0;
   }

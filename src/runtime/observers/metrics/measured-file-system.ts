@@ -40,6 +40,9 @@ export function measuredFileSystem(
   const all = metrics
     .counter("balsa_wal_written_bytes_total", "Bytes written into segments' log files.")
     .series();
+  const journaled = metrics
+    .counter("balsa_wal_journal_written_bytes_total", "Bytes written into the journal.")
+    .series();
 
   const secondsSince = (beganMs: number): number => (clock.nowMs() - beganMs) / 1000;
   const written = (chunks: readonly Uint8Array[], seconds: number): void => {
@@ -48,23 +51,26 @@ export function measuredFileSystem(
     batches.observe(bytes);
     all.value += bytes;
   };
+  const writtenToJournal = (chunks: readonly Uint8Array[]): void => {
+    journaled.value += byteLengthOf(chunks);
+  };
 
   // Failed calls are not measured, because they halt the node.
-  const measured = (file: File, count?: typeof written): File => ({
+  const measured = (file: File, count: typeof written): File => ({
     path: file.path,
     size: () => file.size(),
     read: (into, position) => file.read(into, position),
     async write(chunks, position) {
       const beganMs = clock.nowMs();
       await file.write(chunks, position);
-      count?.(chunks, secondsSince(beganMs));
+      count(chunks, secondsSince(beganMs));
     },
     async writeAndSync(chunks, position) {
       const beganMs = clock.nowMs();
       await file.writeAndSync(chunks, position);
       const seconds = secondsSince(beganMs);
       syncing.observe(seconds);
-      count?.(chunks, seconds);
+      count(chunks, seconds);
     },
     async sync() {
       const beganMs = clock.nowMs();
@@ -80,8 +86,7 @@ export function measuredFileSystem(
       const file = await beneath.open(path, mode, writes);
       if (mode === "read") return file;
       if (path.endsWith(".log")) return measured(file, written);
-      // The entries of the journal are counted when they move to their segments.
-      return nameOf(path) === JOURNAL_FILE ? measured(file) : file;
+      return nameOf(path) === JOURNAL_FILE ? measured(file, writtenToJournal) : file;
     },
   });
 }

@@ -44,6 +44,8 @@ export interface MaintenanceApi {
   snapshots(): SnapshotStatus;
   /** Returns the bytes that the segments take on this node's disk. */
   diskBytes(): number;
+  /** Finds the time of the oldest record, before the metrics are read. Never rejects. */
+  measureOldestRecord(): Promise<void>;
 }
 
 export interface SnapshotReport {

@@ -1,5 +1,7 @@
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
+import { withLogFlag } from "../../../common/log-hints.ts";
+import { isDefaultLog } from "../../../common/log-id.ts";
 import { compacts } from "../../../statemachine/settings.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import {
@@ -15,6 +17,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import { stateKeys } from "../features/encryption/stored-texts.ts";
 import type { Truncation } from "../truncation/truncation.ts";
 import { diskBytesOf, type LogStatistics } from "../observers/log-statistics.ts";
+import { OldestRecord } from "../observers/oldest-record.ts";
 import type {
   MaintenanceApi,
   SegmentRetention,
@@ -48,6 +51,7 @@ interface Transferring {
 /** An operator's commands for the segments of a log, and the reports about them. */
 export class MaintenanceCommands implements MaintenanceApi {
   readonly #context: ReplicaContext;
+  readonly #oldestRecord: OldestRecord;
   readonly #proposals: ProposalQueue;
   readonly #purges: Purges;
   readonly #retention: RetentionFeatures;
@@ -63,6 +67,7 @@ export class MaintenanceCommands implements MaintenanceApi {
     transferring: readonly Transferring[],
   ) {
     this.#context = context;
+    this.#oldestRecord = new OldestRecord(context);
     this.#proposals = proposals;
     this.#purges = purges;
     this.#retention = retention;
@@ -182,7 +187,8 @@ export class MaintenanceCommands implements MaintenanceApi {
     maySee?: VisibilityCheck,
   ): readonly SegmentRetention[] {
     const { encryptionKeys: keys } = this.#context.state;
-    const found = retentionStatusOf(this.#statusInput(), select, maySee);
+    const input = { ...this.#statusInput(), whyNotCompacted: this.#whyNotCompacted() };
+    const found = retentionStatusOf(input, select, maySee);
     if (keys.length === 0) return found;
     return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
   }
@@ -217,10 +223,15 @@ export class MaintenanceCommands implements MaintenanceApi {
     };
   }
 
+  measureOldestRecord(): Promise<void> {
+    return this.#oldestRecord.measure();
+  }
+
   /** Returns the values from which the metrics of the log are computed. */
   statistics(): LogStatistics {
     const { compacted } = this.#context;
-    return { input: this.#truncation.retentionInput(), snapshots: this.snapshots(), compacted };
+    const input = this.#truncation.retentionInput();
+    return { input, snapshots: this.snapshots(), compacted, oldestRecord: this.#oldestRecord };
   }
 
   unprocessed(): Unprocessed | undefined {
@@ -229,6 +240,18 @@ export class MaintenanceCommands implements MaintenanceApi {
 
   #needLeader(): void {
     if (this.#truncation.isStopped || !this.#proposals.open) throw this.#context.leader.refusal();
+  }
+
+  #whyNotCompacted(): string | undefined {
+    const { cleaner } = this.#truncation;
+    // The cleaner names no obstacle during a pass, but a pass does not change the dirty ratio.
+    const obstacle = cleaner.obstacle ?? cleaner.compactor.obstacle;
+    if (obstacle?.reason !== "dirty ratio") return obstacle?.explanation;
+
+    const { logRef } = this.#context;
+    const name = isDefaultLog(logRef) ? undefined : logRef.name;
+    const command = withLogFlag("`balsa snapshot trigger`", name);
+    return `${obstacle.explanation}; ${command} deletes the replaced records now`;
   }
 
   #statusInput(): RetentionStatusInput {

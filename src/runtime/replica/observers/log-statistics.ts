@@ -5,12 +5,14 @@ import { readersOf } from "../../observers/metrics/computed-metrics.ts";
 import type { NodeMetrics, Series } from "../../observers/metrics/metrics.ts";
 import type { SnapshotStatus } from "../commands/maintenance-api.ts";
 import { bytesOf, retained, type RetentionInput } from "../truncation/retention.ts";
+import type { OldestRecord } from "./oldest-record.ts";
 
 /** The values from which the gauges of the log are computed each time they are read. */
 export interface LogStatistics {
   readonly input: RetentionInput;
   readonly snapshots: SnapshotStatus;
   readonly compacted: Pick<CompactedLog, "counters" | "fragmentation">;
+  readonly oldestRecord: Pick<OldestRecord, "timestampIn">;
 }
 
 type Segments = readonly SegmentStatus[];
@@ -33,9 +35,11 @@ export function addLogGauges(
   gauge("active_segment_bytes", "Bytes of the active segment.", ({ input }) => {
     return input.segments.at(-1)?.bytes;
   });
-  gauge("oldest_segment_age_seconds", "Age of the oldest record held.", ({ input }) => {
-    const [oldest] = retained(input);
-    return oldest && input.nowMs && Math.max(0, input.nowMs - oldest.firstTimestamp) / 1000;
+  gauge("oldest_segment_age_seconds", "Age of the oldest record held, or 0 if none is.", (now) => {
+    const { nowMs } = now.input;
+    const timestamp = now.oldestRecord.timestampIn(now.input);
+    if (timestamp === undefined) return 0;
+    return nowMs && Math.max(0, nowMs - timestamp) / 1000;
   });
   gauge("retention_pressure_ratio", "Bytes held, divided by retention.bytes.", ({ input }) => {
     const { retentionBytes } = input.settings;
@@ -43,10 +47,14 @@ export function addLogGauges(
   });
 
   gauge("compaction_backlog_bytes", "Sealed bytes not compacted.", ({ input }) => backlog(input));
-  gauge("compaction_dirty_ratio", "Share of the log not compacted.", ({ input }) => {
-    const all = bytesOf(retained(input));
-    return all === 0 ? 0 : backlog(input) / all;
-  });
+  gauge(
+    "compaction_dirty_ratio",
+    "Share of the log that is sealed and not compacted.",
+    ({ input }) => {
+      const all = bytesOf(retained(input));
+      return all === 0 ? 0 : backlog(input) / all;
+    },
+  );
   gauge("log_fragmentation_ratio", "Share of segments below half of segment.bytes.", fragmentation);
 
   gauge("compressed_segments", "Segments kept compressed.", (now) => compressed(now).length);
@@ -57,7 +65,8 @@ export function addLogGauges(
     compressed(now).reduce((sum, { storedBytes = 0 }) => sum + storedBytes, 0),
   );
 
-  gauge("write_amplification_ratio", "Bytes written for a byte that was compacted.", (now) => {
+  const amplification = "Bytes written for a byte that was compacted, without the journal.";
+  gauge("write_amplification_ratio", amplification, (now) => {
     const { bytesWritten, bytesMerged } = now.compacted.counters;
     return bytesMerged === 0 ? 1 : 1 + bytesWritten / bytesMerged;
   });

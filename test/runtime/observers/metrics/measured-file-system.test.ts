@@ -37,12 +37,13 @@ describe("the measured file system", () => {
     expect(values()["balsa_wal_fsync_duration_seconds_sum"]).toBeCloseTo(0.00006);
   });
 
-  it("measures the syncs of the journal, but not its bytes", async () => {
+  it("measures the syncs of the journal, and counts its bytes separately", async () => {
     const { disk, values } = await measured();
     const file = await disk.open("/d/journal", "create", "synced");
     await file.writeAndSync([new Uint8Array(8192)], 0);
     expect(values()).toMatchObject({
       balsa_wal_fsync_duration_seconds_count: 1,
+      balsa_wal_journal_written_bytes_total: 8192,
       balsa_wal_written_bytes_total: 0,
     });
   });

@@ -12,6 +12,8 @@ export const BENCHMARKS = [
   },
   { name: "empty-jobs", sentence: "Jobs a second of a queue with an empty handler." },
   { name: "open-appends", sentence: "Appends through open(), beside SQLite." },
+  { name: "read-one", sentence: "One record by its offset, beside view.get and NATS." },
+  { name: "open-read", sentence: "One record through open(), beside a tail with from and to." },
   { name: "http-appends", sentence: "Appends over HTTPS and HTTP, beside etcd's JSON gateway." },
   { name: "failover", sentence: "Time until appends go on after the leader is killed." },
 

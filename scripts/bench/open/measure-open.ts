@@ -5,6 +5,7 @@ import type { Figure } from "../figure.ts";
 import type { BenchOptions } from "../options.ts";
 import { withRunFolder } from "../run-folder.ts";
 import type { Slice, Turn } from "./appends.ts";
+import type { ReadTurn } from "./reads.ts";
 import type { Memory } from "./reopen.ts";
 import type { Costs } from "./short-run.ts";
 
@@ -15,6 +16,7 @@ export async function measureOpen(options: BenchOptions): Promise<readonly Figur
   const { names } = options;
   return [
     ...(names.has("open-appends") ? await besideSqlite(options) : []),
+    ...(names.has("open-read") ? await besideTails(options) : []),
     ...(names.has("open-start") ? [await besideStartOfNode(options)] : []),
     ...(names.has("open-run") ? await shortRuns(options) : []),
     ...(names.has("open-memory") ? await memoryOfRounds(options) : []),
@@ -52,6 +54,21 @@ async function besideSqlite({ directory, disk, slices }: BenchOptions): Promise<
     { ...compare("1024 callers; 1 row a commit", "perSecond", "manyCallers", "oneRow"), goal: 10 },
     compare("1024 callers; 1024 rows a commit", "perSecond", "manyCallers", "manyRows"),
   ];
+}
+
+async function besideTails({ against, directory, slices }: BenchOptions): Promise<Figure[]> {
+  const turns = await withRunFolder(directory, (folder) =>
+    runScript<ReadTurn[]>("open/reads", [folder, String(slices), ...against], []),
+  );
+
+  return ["this checkout", ...against].map((checkout, at) => ({
+    name: "open-read",
+    what: `a read, p50, beside a tail of ${checkout}`,
+    unit: "ms",
+    better: "lower",
+    against: "tail",
+    rounds: turns.map(({ read, tails }) => ({ value: read, against: tails[at] ?? NaN })),
+  }));
 }
 
 async function besideStartOfNode({ directory, slices }: BenchOptions): Promise<Figure> {

@@ -1,6 +1,7 @@
-import { type Client, connect } from "balsa";
+import { type BalsaClient, type Client, connect } from "balsa";
 import { balsaJobLog } from "../jobs/balsa-jobs.ts";
-import type { KeyedLog, OpenPathClient, Role } from "./path-client.ts";
+import { textOf } from "../numbered-records.ts";
+import type { KeyedLog, NumberedLog, OpenPathClient, Role } from "./path-client.ts";
 
 const KEY = "key";
 /** A client may have only about 3000 streams to a node, so more tails need further clients. */
@@ -12,7 +13,7 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
   const { leader } = await client.admin.status();
   if (leader === null) throw new Error("Balsa has no leader yet");
   const leaderAt = Number(leader.slice(1)) - 1;
-  const connectTo = (role: Role): Promise<Client> =>
+  const connectTo = (role: Role): Promise<BalsaClient> =>
     connect(addresses[(leaderAt + (role === "leader" ? 0 : 1)) % addresses.length] ?? "");
   const producer = client.producer();
   const appendInputs = async (records: number): Promise<void> => {
@@ -45,8 +46,33 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
     jobLog: async (keyIndex) =>
       balsaJobLog(addresses, await client.logs.create("jobs", { keyIndex }), value),
     keyedLog: () => keyedLog(client, addresses, value),
+    numberedLog: () => numberedLog(client, connectTo),
   };
 };
+
+async function numberedLog(
+  client: Client,
+  connectTo: (role: Role) => Promise<BalsaClient>,
+): Promise<NumberedLog> {
+  // A view needs this policy. The reads by offset get it too, so that all read the same log.
+  await client.admin.changeSettings({ cleanupPolicy: "compact" });
+  const { highWatermark: first } = await client.offsets();
+  const producer = client.producer();
+
+  return {
+    appendBatch: (records) => producer.appendBatch(records),
+    reader: async (role, call) => {
+      const log = await connectTo(role);
+      if (call === "view.get") {
+        const view = log.view();
+        return async (number) => textOf(await view.get(String(number)));
+      }
+
+      const options = call === "local read" ? ({ consistency: "local" } as const) : {};
+      return async (number) => textOf((await log.read(first + number, 1, options))[0]?.value);
+    },
+  };
+}
 
 async function keyedLog(
   client: Client,

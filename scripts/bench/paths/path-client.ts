@@ -1,4 +1,5 @@
 import type { JobLog } from "../jobs/job-log.ts";
+import type { NumberedRecord, ReadValue } from "../numbered-records.ts";
 
 /** The role of the only node whose address a reading client gets. */
 export type Role = "leader" | "follower";
@@ -10,6 +11,16 @@ export interface KeyedLog {
   readonly appendIfNew: (key: string) => Promise<unknown>;
   /** Another client follows one key from the start of the log. */
   readonly follow: (key: string) => Promise<AsyncIterator<unknown>>;
+}
+
+/** How Balsa reads one record: by offset, by offset without asking the leader, or by key. */
+export type ReadCall = "read" | "local read" | "view.get";
+
+/** A log whose records are read one at a time. */
+export interface NumberedLog {
+  readonly appendBatch: (records: readonly NumberedRecord[]) => Promise<unknown>;
+  /** Connects another client. The numbers count from the first record of `appendBatch`. */
+  readonly reader: (role: Role, call: ReadCall) => Promise<ReadValue>;
 }
 
 type Processor = (records: number) => Promise<() => Promise<void>>;
@@ -35,6 +46,8 @@ export interface PathClient {
   readonly jobLog?: (keyIndex: boolean) => Promise<JobLog>;
   /** Creates a new log. */
   readonly keyedLog?: () => Promise<KeyedLog>;
+  /** Continues the log of `append`. */
+  readonly numberedLog?: () => Promise<NumberedLog>;
 }
 
 /** Rejects while the cluster has no leader. `addresses` are those of n1, n2 and n3. */

@@ -190,6 +190,23 @@ export const CONTESTS: readonly Contest[] = [
       ...latency(1),
     }),
   ),
+  ...ROLES.map(
+    (role): Contest => ({
+      name: "read-one",
+      what: `a read with a ${role}'s address`,
+      workload: { kind: "one-record", role, call: "read" },
+      peers: [],
+      baseline: { name: "view.get", workload: { kind: "one-record", role, call: "view.get" } },
+      ...latency(1.3),
+    }),
+  ),
+  {
+    name: "read-one",
+    what: "a local read",
+    workload: { kind: "one-record", role: "leader", call: "local read" },
+    peers: ["NATS"],
+    ...latency(1.5),
+  },
   ...[false, true].map(
     (inBatches): Contest => ({
       name: "read-process-append",

@@ -4,8 +4,9 @@ import { emptyJobsPerSecond, startJobDelivery } from "../jobs/job-loads.ts";
 import { fill, type JobLog } from "../jobs/job-log.ts";
 import { appendInTurn } from "../many-logs/in-turn-load.ts";
 import { createLogs, openLogsClient, strictAppenders } from "../many-logs/logs-client.ts";
+import { scatteredReads, writeNumbered } from "../numbered-records.ts";
 import { openPathClient } from "../paths/open-path-client.ts";
-import type { KeyedLog, Role } from "../paths/path-client.ts";
+import type { KeyedLog, ReadCall, Role } from "../paths/path-client.ts";
 import type { PeerTarget } from "../peers/systems.ts";
 import { openHttpAppender } from "./http-appender.ts";
 import {
@@ -63,6 +64,8 @@ export type Workload =
   | { readonly kind: "delivery"; readonly role: Role }
   | { readonly kind: "job-delivery" }
   | { readonly kind: "gets"; readonly role: Role }
+  /** One record at a time is read from all over a log. NATS always uses `getMessage`. */
+  | { readonly kind: "one-record"; readonly role: Role; readonly call: ReadCall }
   /**
    * A program writes a result for each input, per batch if the system can, otherwise per record.
    */
@@ -117,6 +120,8 @@ export async function prepare(target: PeerTarget, workload: Workload): Promise<S
       return deliveries(await startJobDelivery(await openJobLog(target, false)));
     case "gets":
       return gets(target, workload.role);
+    case "one-record":
+      return oneRecord(target, workload.role, workload.call);
     case "pipeline":
       return pipeline(target, workload.inBatches);
     case "histories": {
@@ -180,6 +185,15 @@ async function gets(target: PeerTarget, role: Role): Promise<SliceSteps> {
   if (getter === undefined) throw new Error(`${target.client} has no linearizable read`);
   await append();
   return loadOf([await getter(role)], { inFlight: 1 });
+}
+
+async function oneRecord(target: PeerTarget, role: Role, call: ReadCall): Promise<SliceSteps> {
+  const { numberedLog } = await openPathClient(target);
+  if (numberedLog === undefined) throw new Error(`${target.client} has no read by offset`);
+
+  const log = await numberedLog();
+  await writeNumbered(log.appendBatch);
+  return loadOf([scatteredReads(await log.reader(role, call))], { inFlight: 1 });
 }
 
 async function pipeline(target: PeerTarget, inBatches: boolean): Promise<SliceSteps> {

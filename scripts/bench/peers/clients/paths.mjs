@@ -63,6 +63,20 @@ export async function nats(addresses, value) {
     },
     jobLog: () => natsJobLog(addresses, value),
     keyedLog: () => natsKeyedLog(addresses, value),
+    numberedLog: async () => {
+      const first = (await streams.info("bench")).state.last_seq + 1;
+      const publish = (record) => client.publish(KEY, record.value);
+      return {
+        appendBatch: (records) => Promise.all(records.map(publish)),
+        reader: async (role) => {
+          const manager = await (await connectTo(role)).jetstreamManager();
+          return async (number) => {
+            const message = await manager.streams.getMessage("bench", { seq: first + number });
+            return message?.string();
+          };
+        },
+      };
+    },
   };
 }
 

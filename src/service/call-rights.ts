@@ -29,6 +29,7 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Rule>> = {
   ChangeQueue: { admin: "change a queue" },
   DeleteQueue: { admin: "delete a queue" },
   Read: "inspect",
+  ReadStream: "inspect",
   Tail: "inspect",
   Get: "inspect",
   GetStream: "inspect",

@@ -22,7 +22,7 @@ import { appendStream } from "./append-stream.ts";
 import { append } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
-import { getStream } from "./get-stream.ts";
+import { getStream, readStream } from "./answer-streams.ts";
 import { KeyDispatchers } from "./key-dispatcher.ts";
 import { answerBytes, getKey } from "./keys.ts";
 import { addPartitions, createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
@@ -178,6 +178,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     ChangeQueue: unary(changeQueue),
     DeleteQueue: unary(deleteQueue),
     Read: unary(read),
+    ReadStream: duplex(readStream),
     Tail: stream(tail),
     Get: unary(getKey, answerBytes),
     GetStream: duplex(getStream),

@@ -10,6 +10,7 @@ import type { ServiceContext } from "./context.ts";
 import {
   frameBytes,
   offsetAfterFrames,
+  leaderOf,
   readConsistency,
   type SelectedAnswer,
   typedSize,
@@ -41,13 +42,6 @@ export async function getKey(
 /** Returns the size of the record in an answer to `Get`. */
 export function answerBytes({ record }: GetResponse): number {
   return record === null ? 0 : typedSize(record);
-}
-
-/** Returns the leader's client address, "" if this node leads, or undefined if it is not known. */
-function leaderOf(log: ServiceContext["log"]): string | undefined {
-  const { raft, clientAddresses } = log.status();
-  if (raft?.role === "leader") return "";
-  return raft?.leaderId && clientAddresses.get(raft.leaderId);
 }
 
 /**

@@ -3,7 +3,12 @@ import { LogError } from "../common/errors.ts";
 import { decodeHeader, lastFrameIn, viewOf } from "../common/frame.ts";
 import type { Consistency, ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import type { ServerCall } from "../wire/call-network.ts";
-import { frameRecords, halvedAbove, iterateFrames } from "../wire/records/frame-records.ts";
+import {
+  firstRecords,
+  frameRecords,
+  halvedAbove,
+  iterateFrames,
+} from "../wire/records/frame-records.ts";
 import type {
   EntryRequest,
   EntryResponse,
@@ -21,6 +26,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./context.ts";
 import { lastOfKey } from "./last-of-key.ts";
+import type { ReaderShare } from "./reader-budget.ts";
 
 export const NO_FRAMES = new Uint8Array(0);
 
@@ -38,11 +44,30 @@ export function readBytes(asked: number): number {
 
 /** Handles `Read`: returns committed records from an offset on, or none at the high watermark. */
 export async function read(
-  { log, metrics, readers }: ServiceContext,
+  context: ServiceContext,
   request: ReadRequest,
   signal: AbortSignal,
   call: ServerCall,
 ): Promise<ReadResponse> {
+  const share = context.readers.shareOf(call);
+  const { response, bytes } = await readPage(context, request, signal, share);
+  share.queued(bytes);
+  return response;
+}
+
+/** A response, and the size of its records. */
+export interface SizedResponse<Response> {
+  readonly response: Response;
+  readonly bytes: number;
+}
+
+/** Answers one request of `Read` or `ReadStream`. The share goes on holding what was read. */
+export async function readPage(
+  { log, metrics, readers }: ServiceContext,
+  request: ReadRequest,
+  signal: AbortSignal,
+  share: ReaderShare,
+): Promise<SizedResponse<ReadResponse>> {
   const consistency = readConsistency(request.consistency);
   const from = request.fromOffset as Offset;
   // Each answer costs its caller a round trip, so it keeps its size while memory is scarce.
@@ -50,32 +75,43 @@ export async function read(
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
 
   const { reader } = log.replica();
-  const share = readers.shareOf(call);
   const options = { signal, minHighWatermark, takeTurn: () => readers.beginRead(share) };
   const answer = await reader.read(from, maxBytes, consistency, options);
   share.holdRead(answer.run.byteLength);
   readers.endRead(share);
 
-  const ends = endsOf(answer);
+  const { maxRecords } = request;
+  const fastestAt =
+    maxRecords === undefined ? undefined : consistency === "local" ? "" : leaderOf(log);
+  const empty = { ...endsOf(answer), records: [], frames: NO_FRAMES, fastestAt };
   if (answer.run.byteLength === 0) {
-    return { ...ends, records: [], frames: NO_FRAMES, nextOffset: answer.nextOffset ?? from };
+    return { response: { ...empty, nextOffset: answer.nextOffset ?? from }, bytes: 0 };
   }
 
-  const frames = frameBytes(answer);
-  const nextOffset = answer.nextOffset ?? offsetAfterFrames(frames);
+  const whole = frameBytes(answer);
+  const cut = maxRecords ? firstRecords(whole, from, maxRecords) : undefined;
+  const frames = cut ?? whole;
+  const nextOffset = (cut ? undefined : answer.nextOffset) ?? offsetAfterFrames(frames);
   if (request.rawFrames) {
     const [page = { frames: NO_FRAMES, nextOffset }] = framePages(frames, from, nextOffset);
     metrics.fetched(page.nextOffset - from, page.frames.length);
-    return { ...ends, records: [], ...page };
+    return { response: { ...empty, ...page }, bytes: page.frames.length };
   }
 
   const pages = recordPages(frames, from, maxBytes);
   const page = pages.next().value;
   const last = pages.next().done === true;
   const next = last || page === undefined ? nextOffset : page.nextOffset;
-  share.queued(page?.bytes ?? 0);
-  metrics.fetched(next - from, page?.bytes ?? 0);
-  return { ...ends, records: page?.records ?? [], frames: NO_FRAMES, nextOffset: next };
+  const bytes = page?.bytes ?? 0;
+  metrics.fetched(next - from, bytes);
+  return { response: { ...empty, records: page?.records ?? [], nextOffset: next }, bytes };
+}
+
+/** Returns the leader's client address, "" if this node leads, or undefined if it is not known. */
+export function leaderOf(log: ServiceContext["log"]): string | undefined {
+  const { raft, clientAddresses } = log.status();
+  if (raft?.role === "leader") return "";
+  return raft?.leaderId && clientAddresses.get(raft.leaderId);
 }
 
 /**

@@ -28,8 +28,8 @@ const SERVER_OPTIONS = {
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, scheduler = systemScheduler } = options;
-  const { AppendStream, GetStream, JoinGroup, Status, Work } = logService();
-  const streaming = [AppendStream.path, GetStream.path, JoinGroup.path, Work.path];
+  const { AppendStream, GetStream, JoinGroup, ReadStream, Status, Work } = logService();
+  const streaming = [AppendStream, GetStream, JoinGroup, ReadStream, Work].map(({ path }) => path);
   const network = new NodeConnections({ tls: options.tls, toNodes: true });
   const { log, nodeService: service } = createHandlers(options, network);
   const { queue } = service.context;

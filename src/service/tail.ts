@@ -1,11 +1,14 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Deferred, deferred } from "../common/promises.ts";
+import { within } from "../common/scope.ts";
 import type { LogOffsets, ReadAnswer, ReadApi } from "../runtime/replica/reads/read-api.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { accept, type ServerStream } from "../wire/call-network.ts";
 import type { TailRequest, TailResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
+import { bytesForRecords } from "../wire/read-from.ts";
+import { recordBytesIn } from "../wire/records/frame-records.ts";
 import type { ServiceContext } from "./context.ts";
 import type { KeySubscription } from "./key-dispatcher.ts";
 import { KeyHistoryTail, KeySelection } from "./keys.ts";
@@ -105,10 +108,16 @@ export async function* tailMessages(
   const askedBytes = readBytes(request.maxBytes);
   const pageBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
+  // A reader of the newest records goes on past its end if a key has a newer record there.
+  const end = (request.newestOnly === true ? undefined : request.toOffset) || Infinity;
+  let recordBytes: number | undefined;
 
   const search = async (at: Offset, maxBytes: number): Promise<ReadAnswer> => {
     const from = selection?.skip(at) ?? at;
-    const found = await replica.reader.read(from, maxBytes, "local", { signal });
+    const bytes = Math.min(maxBytes, bytesForRecords(Math.max(1, end - from), recordBytes));
+    const found = await replica.reader.read(from, bytes, "local", { signal });
+    if (end < Infinity)
+      recordBytes = recordBytesIn(found.run.chunks[0] ?? NO_FRAMES) ?? recordBytes;
     return selection === undefined ? found : selection.select(found, signal);
   };
 
@@ -116,6 +125,8 @@ export async function* tailMessages(
   try {
     for (;;) {
       reader.nextOffset = position;
+      // The reader ends the call. It would take an end from this side for a fault.
+      if (position >= end) await within(signal, deferred<never>().promise);
       if (selection !== undefined && position >= highWatermark) {
         subscription ??= context.keyDispatchers.subscribe(
           { reader: replica.reader, unexpected: context.log.unexpected },

@@ -87,3 +87,12 @@ function hasImpossibleDay(text: string): boolean {
   if (year === undefined || month === undefined) return false;
   return new Date(Date.UTC(year, month - 1, day)).getUTCDate() !== day;
 }
+
+/**
+ * Returns how many bytes to read for `count` records. A node reads the batch at the offset whatever
+ * its size, so the first record needs no room.
+ * @param recordBytes the size of a record, which is guessed until a read has shown one
+ */
+export function bytesForRecords(count: number, recordBytes = 256): number {
+  return Math.ceil(1 + (count - 1) * recordBytes);
+}

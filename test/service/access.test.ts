@@ -68,7 +68,7 @@ const EXPECTED: Readonly<Record<string, readonly string[]>> = {
   append: ["Append", "AppendStream", "DelayLimit", "FindAppends", "OpenName"],
   read: ["JoinGroup", "SeekGroup", "Work"],
   inspect: [
-    ..."Read Tail Get GetStream Offsets Locate Entry Watch Trace Names".split(" "),
+    ..."Read ReadStream Tail Get GetStream Offsets Locate Entry Watch Trace Names".split(" "),
     ..."GetSettings Segments Snapshots Diagnostics Queues".split(" "),
   ],
   admin: [

@@ -1,10 +1,10 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import type { ReadRequest, ReadResponse } from "../../wire/messages/log-messages.ts";
-import { iterateFrames } from "../../wire/records/frame-records.ts";
+import { bytesForRecords } from "../../wire/read-from.ts";
+import { iterateFrames, recordBytesIn } from "../../wire/records/frame-records.ts";
 import {
   CALL_OPTIONS,
-  callCluster,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
@@ -15,6 +15,7 @@ import { checkCodec, shownOption } from "../producer/append-arguments.ts";
 import { addRecords, type Codec, codecs, type LogRecord } from "../record.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { CONSISTENCIES, DEFAULT_MAX_BYTES, refuseHole } from "./read-options.ts";
+import { StreamedCalls } from "./streamed-calls.ts";
 
 export interface ReadCallOptions<V = Uint8Array> extends CallOptions {
   /** Decodes the values. By default, values are bytes. */
@@ -35,15 +36,19 @@ const READ_CALL_OPTIONS: Names<ReadCallOptions> = {
   ...CALL_OPTIONS,
 };
 
-/** The size that is assumed for a record until an answer has shown a real one. */
-const GUESSED_RECORD_BYTES = 256;
+/** The wire has 32 bits for a count. No answer has this many records. */
+const MAX_RECORDS = 2 ** 31;
 
 /** Performs the calls of `read` on one log. */
 export class RecordReader {
   readonly #context: ClientContext;
+  readonly #linearizable: StreamedCalls<"Read">;
+  readonly #local: StreamedCalls<"Read">;
 
   constructor(context: ClientContext) {
     this.#context = context;
+    this.#linearizable = new StreamedCalls(context, "Read", ({ fastestAt }) => fastestAt);
+    this.#local = new StreamedCalls(context, "Read", ({ fastestAt }) => fastestAt);
   }
 
   async read<V>(
@@ -70,22 +75,23 @@ export class RecordReader {
     // The caller's timeout covers all requests together.
     using scope = timeoutMs === undefined ? undefined : openScope(context, options);
     const limit = { signal: scope?.signal ?? options.signal, timeoutMs };
+    const calls = consistency === "local" ? this.#local : this.#linearizable;
 
     const records: LogRecord<V>[] = [];
     let position = offset;
     let end = Infinity;
-    let receivedBytes = 0;
+    let recordBytes: number | undefined;
     while (records.length < count && position < end) {
-      const recordBytes =
-        records.length === 0 ? GUESSED_RECORD_BYTES : receivedBytes / records.length;
+      const maxRecords = Math.min(count - records.length, MAX_RECORDS);
       const request: ReadRequest = {
         fromOffset: position,
-        maxBytes: bytesFor(count - records.length, recordBytes),
+        maxRecords,
+        maxBytes: Math.min(DEFAULT_MAX_BYTES, bytesForRecords(maxRecords, recordBytes)),
         consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
         rawFrames: true,
         minHighWatermark: session === true ? context.seenEnd : undefined,
       };
-      const answer = await this.#ask(request, limit).catch(nothingBeyondEnd);
+      const answer = await calls.ask(request, limit).catch(nothingBeyondEnd);
       if (answer === undefined) break;
 
       recordLogEnd(context, answer.highWatermark);
@@ -93,19 +99,10 @@ export class RecordReader {
       position = answer.nextOffset;
       // The first answer fixes the end, so that a read does not chase a fast producer.
       end = Math.min(end, answer.highWatermark);
-      receivedBytes += answer.frames.length;
+      if (records.length < count) recordBytes = recordBytesIn(answer.frames) ?? recordBytes;
     }
     return records;
   }
-
-  #ask(request: ReadRequest, limit: CallOptions): Promise<ReadResponse> {
-    return callCluster(this.#context, "read", "Read", request, limit);
-  }
-}
-
-/** A node sends the batch at the offset whatever its size, so the first record needs no room. */
-function bytesFor(count: number, recordBytes: number): number {
-  return Math.min(DEFAULT_MAX_BYTES, Math.ceil(1 + (count - 1) * recordBytes));
 }
 
 function nothingBeyondEnd(thrown: unknown): undefined {

@@ -14,7 +14,7 @@ import {
 import { CONDITION_OPTIONS, type ConditionOptions } from "../producer/conditions.ts";
 import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
 import { type OfTopic, warnOfFurtherPartitions } from "../topics/further-partitions.ts";
-import { LinearizableGets } from "./get-stream.ts";
+import { StreamedCalls } from "./streamed-calls.ts";
 import { interruptible } from "./interruptible.ts";
 import type { Names } from "../usage-warnings.ts";
 import type { Producer, WriterOwner } from "../producer/producer.ts";
@@ -149,7 +149,7 @@ export class KeyValueView<V> implements View<V> {
   readonly #context: ClientContext;
   readonly #codec: Codec<V>;
   readonly #prefix: string;
-  readonly #linearizable: LinearizableGets;
+  readonly #linearizable: StreamedCalls<"Get">;
   readonly #newProducer: () => Producer<V>;
   readonly #owner: WriterOwner | undefined;
   readonly #closing = new AbortController();
@@ -169,7 +169,7 @@ export class KeyValueView<V> implements View<V> {
     this.#context = context;
     this.#codec = codec;
     this.#prefix = prefix;
-    this.#linearizable = new LinearizableGets(context);
+    this.#linearizable = new StreamedCalls(context, "Get", ({ leader }) => leader);
     this.#newProducer = () => newProducer(codec);
   }
 
@@ -326,7 +326,7 @@ export class KeyValueView<V> implements View<V> {
 
     const answer = await (consistency === "local"
       ? callCluster(this.#context, "read", "Get", request, limits)
-      : this.#linearizable.get(request, limits));
+      : this.#linearizable.ask(request, limits));
     recordLogEnd(this.#context, answer.highWatermark);
     return answer;
   }

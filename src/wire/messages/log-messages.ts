@@ -20,6 +20,7 @@ export interface LogService {
   readonly ChangeQueue: Method<ChangeQueueRequest, ChangeQueueResponse>;
   readonly DeleteQueue: Method<DeleteQueueRequest, DeleteQueueResponse>;
   readonly Read: Method<ReadRequest, ReadResponse>;
+  readonly ReadStream: Method<ReadRequest, ReadResponse>;
   readonly Tail: Method<TailRequest, TailResponse>;
   readonly Get: Method<GetRequest, GetResponse>;
   readonly GetStream: Method<GetRequest, GetResponse>;
@@ -740,6 +741,8 @@ export interface ReadRequest {
    * most, then it answers UNAVAILABLE.
    */
   readonly minHighWatermark?: number | undefined;
+  /** If this is above 0, the answer has at most this many records. An older node ignores it. */
+  readonly maxRecords?: number | undefined;
 }
 
 export interface ReadResponse {
@@ -751,6 +754,11 @@ export interface ReadResponse {
   readonly nextOffset: number;
   /** This has the same meaning as in TailResponse. */
   readonly compactedTo: number;
+  /**
+   * The address at which a ReadStream answers such reads fastest, or empty for this node. It is
+   * unset without max_records, at an older node, and if the node does not know the address.
+   */
+  readonly fastestAt?: string | undefined;
 }
 
 export interface TailRequest {
@@ -778,7 +786,8 @@ export interface TailRequest {
   /**
    * The offset at which the reader will end the call. While a tail that filters by key skips other
    * records, it reports its position only from time to time, but at once when it reaches this
-   * offset. The node does not end the call, and may send later records.
+   * offset. The node then stops reading, unless newest_only is set. It does not end the call,
+   * and its last messages may have later records.
    */
   readonly toOffset?: number | undefined;
   /**

@@ -146,7 +146,50 @@ export function selectOffset(bytes: Uint8Array, offset: Offset): Frame | undefin
     const { baseOffset, recordCount } = frame.header;
     const skip = offset - baseOffset;
     if (skip < 0 || skip >= recordCount) continue;
-    return recordCount === 1 ? frame : partOf(frame, skip, [recordOfBatch(payloadOf(frame), skip)]);
+    return sliceOf(frame, skip, 1);
+  }
+  return undefined;
+}
+
+/**
+ * Returns frames with only the first `count` records from offset `from` on, or undefined if there
+ * are fewer. The frames must be verified already.
+ */
+export function firstRecords(
+  bytes: Uint8Array,
+  from: Offset,
+  count: number,
+): Uint8Array | undefined {
+  const view = viewOf(bytes);
+  const parts: Uint8Array[] = [];
+  let missing = count;
+  for (let at = 0; at < bytes.length && missing > 0; at += frameLengthAt(view, at)) {
+    const frame = frameAt(bytes, view, at);
+    const { baseOffset, recordCount } = frame.header;
+    const skip = Math.max(0, from - baseOffset);
+    const taken = Math.min(missing, recordCount - skip);
+    if (taken <= 0) continue;
+    parts.push(sliceOf(frame, skip, taken).bytes);
+    missing -= taken;
+  }
+  if (missing > 0) return undefined;
+  return parts.length === 1 ? parts[0] : Buffer.concat(parts);
+}
+
+function sliceOf(frame: Frame, skip: number, count: number): Frame {
+  if (count === frame.header.recordCount) return frame;
+  const batch = payloadOf(frame);
+  const records =
+    count === 1 ? [recordOfBatch(batch, skip)] : splitBatch(batch).slice(skip, skip + count);
+  return partOf(frame, skip, records);
+}
+
+/** Returns the average size of a record in the first frame that has any. */
+export function recordBytesIn(bytes: Uint8Array): number | undefined {
+  const view = viewOf(bytes);
+  for (let at = 0; at < bytes.length; at += frameLengthAt(view, at)) {
+    const { recordCount } = frameAt(bytes, view, at).header;
+    if (recordCount > 0) return frameLengthAt(view, at) / recordCount;
   }
   return undefined;
 }

@@ -46,6 +46,7 @@ export function clientRequests({ cursors, logs, queues }: Targets): Record<CallN
     Names: [{}],
     Queues: [{}, ...ofQueues({})],
     Read: [{}],
+    ReadStream: [{}],
     Tail: [{}],
     Get: [{ key }],
     GetStream: [{ key }],

@@ -56,6 +56,7 @@ export const READERS_HAPPENINGS = [
   "read from a time",
   "read by key",
   "read by prefix",
+  "read at an offset",
   "lastOfKey",
   "live tail",
   "get",

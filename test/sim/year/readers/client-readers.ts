@@ -10,6 +10,7 @@ const MESSAGE_BYTES = [undefined, undefined, 16_384];
 export const CLIENT_READERS: readonly Reader[] = [
   tail,
   tail,
+  readAt,
   liveTail,
   lastOfKey,
   get,
@@ -57,6 +58,20 @@ async function tail(read: Read): Promise<void> {
   read.count(isByTime ? "read from a time" : "read from an offset", seen);
   if (filter.key !== undefined) read.count("read by key", seen);
   if (filter.prefix !== undefined) read.count("read by prefix", seen);
+}
+
+async function readAt(read: Read): Promise<void> {
+  const log = read.site.handle(read.log);
+  // From the third on, reads in a row share a stream.
+  for (let reads = 0; reads < 4; reads++) {
+    const [{ offset: from }, count] = [read.drawStart(), read.oneOf([1, 1, 7, 300])];
+    const seen = (await log.read(from, count, { codec })).map(seenOf);
+
+    demand(seen.length <= count, `${seen.length} records were returned`);
+    const to = seen.length === count ? (seen.at(-1)?.offset ?? 0) + 1 : undefined;
+    read.oracle().judgeRange({ from, to }, seen);
+    read.count("read at an offset", seen);
+  }
 }
 
 async function lastOfKey(read: Read): Promise<void> {

@@ -2,8 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope } from "../../common/scope.ts";
-import type { ClientStream } from "../../wire/call-network.ts";
-import type { GetRequest, GetResponse } from "../../wire/messages/log-messages.ts";
+import type { ClientStream, RequestOf, ResponseOf } from "../../wire/call-network.ts";
 import {
   callCluster,
   type CallOptions,
@@ -19,32 +18,48 @@ const PERIOD_MS = 250;
 /** The time to wait after a stream has failed, before opening another. */
 const PAUSE_MS = 5000;
 
+type Name = "Get" | "Read";
+
 /**
- * Performs the linearizable gets of a view. Gets in quick succession share a stream to the leader,
- * because a message costs much less than a call, and a follower would have to ask the leader. The
- * stream is only an optimization: if it does not answer a get, the get becomes an ordinary call to
- * any member, with the usual retries and errors.
+ * Returns the address at which a stream would answer fastest, or "" for the node that has answered.
+ * Undefined if the node does not say, as an older one that has no such stream.
  */
-export class LinearizableGets {
+type FastestAt<N extends Name> = (answer: ResponseOf<N>) => string | undefined;
+
+/**
+ * Performs gets or reads. Calls in quick succession share a stream, because a message costs much
+ * less than a call. Linearizable ones go to the leader, because a follower would have to ask it.
+ * The stream is only an optimization: if it does not answer a request, that becomes an ordinary
+ * call to any member, with the usual retries and errors.
+ */
+export class StreamedCalls<N extends Name> {
   readonly #context: ClientContext;
-  #stream: GetStream | undefined;
+  readonly #name: N;
+  readonly #fastestAt: FastestAt<N>;
+  #stream: CallStream<N> | undefined;
   #answeredMs = Number.NEGATIVE_INFINITY;
   #failedMs = Number.NEGATIVE_INFINITY;
   #closed = false;
 
-  constructor(context: ClientContext) {
+  constructor(context: ClientContext, name: N, fastestAt: FastestAt<N>) {
     this.#context = context;
+    this.#name = name;
+    this.#fastestAt = fastestAt;
   }
 
-  async get(request: GetRequest, options: CallOptions): Promise<GetResponse> {
+  async ask(request: RequestOf<N>, options: CallOptions): Promise<ResponseOf<N>> {
     const stream = this.#stream;
     if (stream?.isFree !== true) return this.#call(request, options);
-    // A scope costs as much as a message, so a get without options has none. The stream's own
+    // A scope costs as much as a message, so a call without options has none. The stream's own
     // period limits how long it takes.
     const hasLimits = (options.signal ?? options.timeoutMs) !== undefined;
     using scope = hasLimits ? openScope(this.#context, options) : undefined;
     const answer = await stream.ask(request, scope?.signal);
-    if (answer !== undefined) return answer;
+    if (answer !== undefined) {
+      if (this.#fastestAt(answer) !== "") stream.end();
+      return answer;
+    }
+
     if (scope?.error !== undefined) throw scope.error;
     return await this.#call(request, { ...options, signal: scope?.signal });
   }
@@ -54,15 +69,13 @@ export class LinearizableGets {
     this.#stream?.end();
   }
 
-  async #call(request: GetRequest, options: CallOptions): Promise<GetResponse> {
+  async #call(request: RequestOf<N>, options: CallOptions): Promise<ResponseOf<N>> {
     const { clock, endpoints } = this.#context;
     const followsClosely = clock.nowMs() - this.#answeredMs < PERIOD_MS;
-    const answer = await callCluster(this.#context, "read", "Get", request, options);
+    const answer = await callCluster(this.#context, "read", this.#name, request, options);
     this.#answeredMs = clock.nowMs();
-    // An older node does not report the leader, and does not support this stream.
-    if (followsClosely && answer.leader !== undefined) {
-      this.#open(answer.leader || endpoints.anyMember());
-    }
+    const address = this.#fastestAt(answer);
+    if (followsClosely && address !== undefined) this.#open(address || endpoints.anyMember());
     return answer;
   }
 
@@ -70,33 +83,38 @@ export class LinearizableGets {
     const { clock } = this.#context;
     if (this.#closed || this.#stream !== undefined) return;
     if (clock.nowMs() - this.#failedMs < PAUSE_MS) return;
-    this.#stream = new GetStream(this.#context, address, (hasFailed) => {
+    this.#stream = new CallStream(this.#context, this.#name, address, (hasFailed) => {
       this.#stream = undefined;
       if (hasFailed) this.#failedMs = clock.nowMs();
     });
   }
 }
 
-/** One `GetStream` call, which carries one get at a time. */
-class GetStream {
+/** One call of `GetStream` or `ReadStream`, which carries one request at a time. */
+class CallStream<N extends Name> {
   readonly #context: ClientContext;
   readonly #onEnd: (hasFailed: boolean) => void;
   readonly #scope: Scope;
   /** Undefined until the node has been reached. */
-  #call: ClientStream<GetRequest> | undefined;
-  #waiting: Deferred<GetResponse | undefined> | undefined;
-  /** True if a get was sent or answered in the current period. */
+  #call: ClientStream<RequestOf<N>> | undefined;
+  #waiting: Deferred<ResponseOf<N> | undefined> | undefined;
+  /** True if a request was sent or answered in the current period. */
   #isActive = true;
   #cancelTimer: Cancel;
   #isOver = false;
 
-  constructor(context: ClientContext, address: string, onEnd: (hasFailed: boolean) => void) {
+  constructor(
+    context: ClientContext,
+    name: N,
+    address: string,
+    onEnd: (hasFailed: boolean) => void,
+  ) {
     this.#context = context;
     this.#onEnd = onEnd;
     this.#scope = new Scope().follow(context.closing);
     this.#cancelTimer = this.#nextPeriod();
     this.#scope.signal.addEventListener("abort", () => this.end());
-    this.#connect(address).catch(() => this.end(true));
+    this.#connect(name, address).catch(() => this.end(true));
   }
 
   get isFree(): boolean {
@@ -104,10 +122,10 @@ class GetStream {
   }
 
   /**
-   * Sends a get, and resolves with undefined if the stream ends first. The signal ends the stream.
+   * Sends a request. Resolves with undefined if the stream ends first. The signal ends the stream.
    */
-  async ask(request: GetRequest, signal?: AbortSignal): Promise<GetResponse | undefined> {
-    const waiting = (this.#waiting = deferred<GetResponse | undefined>());
+  async ask(request: RequestOf<N>, signal?: AbortSignal): Promise<ResponseOf<N> | undefined> {
+    const waiting = (this.#waiting = deferred<ResponseOf<N> | undefined>());
     const giveUp = (): void => this.end();
     signal?.addEventListener("abort", giveUp);
     this.#isActive = true;
@@ -129,23 +147,22 @@ class GetStream {
     this.#waiting?.resolve(undefined);
   }
 
-  async #connect(address: string): Promise<void> {
+  async #connect(name: N, address: string): Promise<void> {
     const channel = await this.#context.binding.channel(address, this.#scope.signal);
     if (this.#isOver) return;
     const listener = {
-      message: (answer: GetResponse) => this.#receive(answer),
+      message: (answer: ResponseOf<Name>) => this.#receive(answer as ResponseOf<N>),
       end: () => this.end(true),
     };
-    this.#call = channel.duplex("GetStream", listener, false);
+    this.#call = channel.duplex<`${Name}Stream`>(`${name}Stream`, listener, false);
     this.#call.expectAnswer?.(false);
   }
 
-  #receive(answer: GetResponse): void {
+  #receive(answer: ResponseOf<N>): void {
     this.#waiting?.resolve(answer);
     this.#waiting = undefined;
     this.#call?.expectAnswer?.(false);
     this.#isActive = true;
-    if (answer.leader !== "") this.end();
   }
 
   #nextPeriod(): Cancel {

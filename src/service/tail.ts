@@ -110,16 +110,7 @@ export async function* tailMessages(
   const reader = context.calls.reader(signal, position);
   // A reader of the newest records goes on past its end if a key has a newer record there.
   const end = (request.newestOnly === true ? undefined : request.toOffset) || Infinity;
-  let recordBytes: number | undefined;
-
-  const search = async (at: Offset, maxBytes: number): Promise<ReadAnswer> => {
-    const from = selection?.skip(at) ?? at;
-    const bytes = Math.min(maxBytes, bytesForRecords(Math.max(1, end - from), recordBytes));
-    const found = await replica.reader.read(from, bytes, "local", { signal });
-    if (end < Infinity)
-      recordBytes = recordBytesIn(found.run.chunks[0] ?? NO_FRAMES) ?? recordBytes;
-    return selection === undefined ? found : selection.select(found, signal);
-  };
+  const search = searcher(replica.reader, selection, end, signal);
 
   let subscription: KeySubscription | undefined;
   try {
@@ -182,6 +173,24 @@ export async function* tailMessages(
     readers.endRead(share);
     subscription?.[Symbol.dispose]();
   }
+}
+
+/** Returns the function that reads for a tail. It reads about as much as is left before `end`. */
+function searcher(
+  reader: ReadApi,
+  selection: KeySelection | undefined,
+  end: number,
+  signal: AbortSignal,
+): (at: Offset, maxBytes: number) => Promise<ReadAnswer> {
+  let recordBytes: number | undefined;
+  return async (at, maxBytes) => {
+    const from = selection?.skip(at) ?? at;
+    const bytes = Math.min(maxBytes, bytesForRecords(Math.max(1, end - from), recordBytes));
+    const found = await reader.read(from, bytes, "local", { signal });
+    const [frames = NO_FRAMES] = found.run.chunks;
+    if (end < Infinity) recordBytes = recordBytesIn(frames) ?? recordBytes;
+    return selection === undefined ? found : selection.select(found, signal);
+  };
 }
 
 /** @throws LogError OFFSET_TRIMMED if the tail would begin before the start of the log */

@@ -229,7 +229,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The disk of {{ $labels.instance }} has less than a tenth of its inodes left
-          fix: Delete files on that file system; with a larger segment.bytes, a log needs fewer
+          fix: Delete files on that file system; with larger segment.* limits, a log needs fewer
 
       # Only whole segments are deleted, and one may be as large as retention.bytes.
       - record: balsa:segments_not_reclaimed

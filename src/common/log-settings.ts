@@ -226,7 +226,7 @@ const TABLE = {
     kind: "duration",
     range: [100, MAX_SETTING_MS],
     default: 3_600_000,
-    describe: "Time after which a snapshot is taken anyway, if there is a new record",
+    describe: "Time after which a compacted log with a new record gets a snapshot anyway",
   },
   keyIndex: {
     key: "log.key.index",

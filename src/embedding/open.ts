@@ -23,7 +23,7 @@ import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { hasCause } from "../raft/index.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
 import { formatSize } from "../runtime/config/quantity.ts";
-import { strategyNote } from "../runtime/config/log-setting-text.ts";
+import { effectNotes } from "../runtime/config/setting-effects.ts";
 import type { LogNode } from "../runtime/node.ts";
 import { DirectNetwork } from "../server/direct-network.ts";
 import { quietLogger } from "../server/node-logger.ts";
@@ -137,8 +137,10 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Ba
     const stored = log.healthy ? log.replica().settings.current() : undefined;
     const { settings = {} } = options;
     if (differ(settings, stored)) {
-      const note = strategyNote(await client.admin.changeSettings(settings));
-      if (note !== undefined && settings.compactionStrategy !== undefined) logger.warn(note);
+      const changed = await client.admin.changeSettings(settings);
+      const given = SETTINGS.map(({ name }) => name).filter((name) => settings[name] !== undefined);
+      const servesKafka = resolved.config.kafka !== undefined;
+      for (const { message } of effectNotes(given, changed, servesKafka)) logger.warn(message);
     }
     for (const text of ignoredKeys(resolved, settings, stored)) logger.warn(text);
     isOpening = false;

@@ -24,6 +24,7 @@ anonymous: [read:*, append:*, admin]
 tokens:
   plain: { sha256: ${hashOfToken("plain").toString("hex")}, rights: [read, append] }
   auditor: { sha256: ${hashOfToken("auditor").toString("hex")}, rights: [inspect:web] }
+  feeder: { sha256: ${hashOfToken("feeder").toString("hex")}, rights: [append:shop-short] }
   shop:
     sha256: ${hashOfToken("shop").toString("hex")}
     rights: [read:shop-*, append:shop-*, admin:shop-*]
@@ -87,6 +88,33 @@ describe("The commands", () => {
     expect((await run(set)).stderr).toContain(note);
     expect((await run(`${set} cleanup.policy=compact`)).stderr).toBe("");
     await run("log delete plain --yes");
+  });
+
+  it("cut the input of append to segment.records, if they may read the settings", async () => {
+    await run("log create shop-short segment.records=100");
+    const token = join(directory, "feeder");
+    writeFileSync(token, "feeder");
+    const input = Array.from({ length: 1000 }, (_, at) => `${at}\n`).join("");
+    const append = async (flags: readonly string[], more = {}) => {
+      const words = ["append", "--log", "shop-short", "--quiet", ...flags];
+      expect(await balsa(words, { ...environment(more), input })).toMatchObject({
+        code: 0,
+        stderr: "",
+      });
+    };
+
+    await append([]);
+    await append([], { BALSA_TOKEN_FILE: token });
+    await append(["--expect-next-offset", "2000"]);
+
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const segments = await eventually("the node has all records", async () => {
+      const { segments: all } = await client.log("shop-short").admin.segments();
+      return all.at(-1)?.nextOffset === 3000 && all;
+    });
+    const sizes = segments.map(({ baseOffset, nextOffset }) => nextOffset - baseOffset);
+    expect(sizes).toEqual([...Array<number>(10).fill(100), 1000, 1000]);
+    await run("log delete shop-short --yes");
   });
 
   it("create, use, show and delete a log", async () => {

@@ -199,7 +199,7 @@ describe("open()", () => {
 
   it("notes a compaction strategy for a log that does not compact", async () => {
     const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-    await (await open(folder, { settings: { compactionStrategy: "merge" } })).close();
+    await (await open(folder, { settings: { compactionStrategy: "time-window" } })).close();
     expect(stderr).toHaveBeenCalledExactlyOnceWith(expect.stringContaining("cleanup.policy"));
   });
 

@@ -7,6 +7,7 @@ import { readTime } from "../arguments/time.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
 import {
+  BATCH_RECORDS,
   batchesOfLines,
   batchesOfValues,
   conditionalBatch,
@@ -228,6 +229,8 @@ const PROGRESS_INTERVAL_MS = 250;
  * signal first and closes the pipe then, and the lines in the pipe exist nowhere else.
  */
 const LAST_LINES_MS = 2_000;
+/** The share of `--timeout` for which an append waits for the settings, since it can do without. */
+const SETTINGS_TIME_SHARE = 0.2;
 
 /** Connects an import to the input, output and signals of the process. */
 class AppendRun {
@@ -283,11 +286,12 @@ class AppendRun {
   async #all(log: Log, signal: AbortSignal): Promise<void> {
     const args = this.#args;
     const { importRecords } = await import("../../client/producer/import.ts");
+    const batchRecords = await this.#segmentRecords(log, signal);
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
 
     const { expectLastKeyOffset } = args;
-    const input = this.#batches();
+    const input = this.#batches(batchRecords);
     const batches =
       expectLastKeyOffset === undefined ? input : conditionalBatch(input, expectLastKeyOffset);
 
@@ -300,6 +304,7 @@ class AppendRun {
       expectNextOffset: args.expectNextOffset,
       expectLastKeyOffset,
       recordsPerSecond: args.rate,
+      batchRecords,
       silenceMs: args.timeout,
       onOutage: args.wait ? (cause) => this.#outage.waits(cause) : undefined,
       signal,
@@ -312,6 +317,24 @@ class AppendRun {
     this.#printSummary(result);
     if (result.end === "failed") throw result.error;
     if (result.end === "interrupted") throw signal.reason;
+  }
+
+  /**
+   * Returns the log's `segment.records` if batches must be cut to that size, because a node never
+   * splits one. Returns undefined if the settings cannot be read, as with only the right to append.
+   */
+  async #segmentRecords(log: Log, signal: AbortSignal): Promise<number | undefined> {
+    const args = this.#args;
+    const isOneRecord = args.value.length === 1 && !hasObjects(args);
+    // A condition holds back other writers only for the first batch, which therefore stays whole.
+    const hasCondition =
+      args.expectNextOffset !== undefined || args.expectLastKeyOffset !== undefined;
+    if (isOneRecord || hasCondition) return undefined;
+
+    const timeoutMs = Math.ceil(SETTINGS_TIME_SHARE * args.timeout);
+    const settings = await log.admin.settings({ signal, timeoutMs }).catch(() => undefined);
+    const limit = settings?.segmentRecords ?? undefined;
+    return limit && Math.min(limit, BATCH_RECORDS);
   }
 
   /** Returns the error, extended by the place at which the user can continue the import. */
@@ -373,9 +396,9 @@ class AppendRun {
     return this.#args.writeOut === "json" || this.#args.writeOut === "ndjson";
   }
 
-  #batches(): AsyncIterable<Batch> | Iterable<Batch> {
+  #batches(batchRecords = BATCH_RECORDS): AsyncIterable<Batch> | Iterable<Batch> {
     const { value: values, key, keyDelimiter, header, tombstone, rate } = this.#args;
-    const maxRecords = rate === undefined ? undefined : Math.max(1, Math.floor(rate / 20));
+    const maxRecords = Math.min(batchRecords, Math.max(1, Math.floor((rate ?? Infinity) / 20)));
     const json = this.#json;
     const notes = this.#notes;
     const options = { json, key, keyDelimiter, headers: header, tombstone, maxRecords, notes };

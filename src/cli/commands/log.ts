@@ -17,7 +17,7 @@ import { resolveEndpoints } from "../connection/endpoints.ts";
 import { logNameIn } from "../arguments/log-flag.ts";
 import { pluralize, formatCount } from "../output/numbers.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
-import { changesAge, notesOn } from "../settings/deleting-settings.ts";
+import { notesOn } from "../settings/deleting-settings.ts";
 import { assignment, SETTING_NAMES, valueText } from "../settings/settings-text.ts";
 import { confirm, say } from "../output/terminal.ts";
 import { logsText } from "../health/named-logs.ts";
@@ -60,8 +60,7 @@ export const create = defineCommand({
     const { ifNotExists, partitions = 1 } = args;
     const { log, actual } = await withClient(args, async ({ logs }) => {
       const created = await logs.create(args.name, settings, { ifNotExists, partitions });
-      const mayGetNote = changesAge(settings) || "compactionStrategy" in settings;
-      if (!mayGetNote) return { log: created, actual: undefined };
+      if (args.setting.length === 0) return { log: created, actual: undefined };
       // The log has already been created, so a failure to read its settings must not fail the
       // command.
       return { log: created, actual: await created.admin.settings().catch(() => undefined) };

@@ -17,7 +17,7 @@ const WHEN_FULL =
 
 const FIX_INODES =
   "delete files on that file system, each of which takes an inode (`df -i` counts them); " +
-  "with a larger segment.bytes, a log needs fewer";
+  "with a larger segment.bytes, segment.ms or segment.records, a log needs fewer";
 
 /** Reports a node's disk if its space or its inodes run out. */
 export function diskFindings(nodeId: string, page: MetricsPage): readonly Finding[] {

@@ -15,7 +15,7 @@ import { pluralize } from "../output/numbers.ts";
 import { KeyDelimiter } from "./key-delimiter.ts";
 
 /** Batches are large enough for speed and far below the limits. */
-const BATCH_RECORDS = 2_000;
+export const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
 /** A line that holds a JSON array of at least this size was probably meant to be many records. */
 const LARGE_ARRAY_BYTES = 64 << 10;

@@ -1,8 +1,8 @@
 import type { LogSettings } from "../../client/index.ts";
 import { keyHistoryWarning } from "../../common/log-hints.ts";
-import type { DeletingSetting } from "../../common/log-settings.ts";
-import { strategyNote } from "../../runtime/config/log-setting-text.ts";
+import type { DeletingSetting, SettingName } from "../../common/log-settings.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
+import { effectNotes } from "../../runtime/config/setting-effects.ts";
 import { compacts, deletes, MIN_FITTED_SEGMENT_BYTES } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";
 
@@ -62,8 +62,8 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
 
 /** Returns notes on those of the `given` settings that do not do what a user may expect. */
 export function notesOn(given: Partial<LogSettings>, settings: LogSettings): readonly string[] {
-  const strategy = given.compactionStrategy && strategyNote(settings);
-  return [retentionNote(given, settings), strategy].filter((note) => note !== undefined);
+  const effects = effectNotes(Object.keys(given) as SettingName[], settings);
+  return [retentionNote(given, settings) ?? [], effects.map(({ message }) => message)].flat();
 }
 
 /**
@@ -99,7 +99,7 @@ function withDays(ms: number): string {
 }
 
 /** Whether these settings can change the age at which retention deletes a record. */
-export function changesAge(given: Partial<LogSettings>): boolean {
+function changesAge(given: Partial<LogSettings>): boolean {
   return "retentionMs" in given || "segmentMs" in given;
 }
 

@@ -27,6 +27,8 @@ export interface ImportOptions extends DelayOptions {
   /** Nothing is written unless this is the offset of the newest record of the first key. */
   readonly expectLastKeyOffset?: number | null | undefined;
   readonly recordsPerSecond?: number | undefined;
+  /** Batches are joined into one entry only up to this many records. */
+  readonly batchRecords?: number | undefined;
   /** The import stops reading while this many bytes are unacknowledged. Default 16 MiB. */
   readonly maxBufferedBytes?: number | undefined;
   /**
@@ -98,6 +100,7 @@ export async function importRecords(
   await using producer = client.producer({
     name: options.name,
     stopOnFailure: true,
+    batchRecords: options.batchRecords,
     // The import limits the buffer itself, so the producer need never refuse an append.
     maxBufferedBytes: Number.MAX_SAFE_INTEGER,
   });

@@ -14,7 +14,8 @@ import type { TlsFiles } from "../../wire/tls/tls.ts";
 import type { NodeOptions } from "../context.ts";
 import type { KeySource } from "./encryption-keys.ts";
 import { CONFIG_KEYS } from "./keys.ts";
-import { isDefaultSetting, strategyNote } from "./log-setting-text.ts";
+import { isDefaultSetting } from "./log-setting-text.ts";
+import { effectNotes } from "./setting-effects.ts";
 import {
   formatDuration,
   formatSize,
@@ -249,7 +250,7 @@ export function resolveSources(sources: ConfigSources): ResolvedConfig {
   const problems = crossCheck(settings, config, given, sources);
   if (problems.length > 0) throw new ConfigError(problems);
 
-  notices.push(...strategyNotices(given, config.node.settings));
+  notices.push(...effectNotices(given, config));
   return {
     config,
     settings: describeSettings(given, config),
@@ -257,16 +258,31 @@ export function resolveSources(sources: ConfigSources): ResolvedConfig {
   };
 }
 
-function strategyNotices(
+/** Returns notices on the settings that other settings leave without effect. */
+function effectNotices(
   given: ReadonlyMap<string, SourcedValue>,
-  settings: LogSettings,
+  { encryption, kafka, node }: NodeConfig,
 ): readonly ConfigProblem[] {
-  const origin = given.get("log.compaction.strategy")?.origin ?? "default";
+  const originOf = (key: string): string => given.get(key)?.origin ?? "default";
   // A file from `config print` lists the default strategy beside the policy, which is correct.
-  const hasPolicy = given.get("log.cleanup.policy")?.origin !== "default";
-  const isListed = hasPolicy && isDefaultSetting(settings, "compactionStrategy");
-  const message = strategyNote(settings);
-  return origin === "default" || isListed || message === undefined ? [] : [{ origin, message }];
+  const hasPolicy = originOf("log.cleanup.policy") !== "default";
+  const isListed = hasPolicy && isDefaultSetting(node.settings, "compactionStrategy");
+  const names = SETTINGS.filter(({ key }) => originOf(key) !== "default")
+    .map(({ name }) => name)
+    .filter((name) => name !== "compactionStrategy" || !isListed);
+
+  const notices = effectNotes(names, node.settings, kafka !== undefined).map(
+    ({ name, message }) => ({ origin: originOf(settingByName(name).key), message }),
+  );
+
+  if (encryption !== undefined && node.compressionType === "deflate") {
+    const message =
+      "log.compression.type has no effect on encrypted records, which do not shrink; " +
+      "set it to none, and compress large values before you append them";
+    notices.push({ origin: originOf("log.compression.type"), message });
+  }
+
+  return notices;
 }
 
 /** Expands `~/` in paths. Adds a notice for other shell syntax, which is not expanded. */

@@ -204,7 +204,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     kind: "choice",
     choices: COMPRESSION_TYPES,
     fallback: "none",
-    describe: "Whether this node's cold segments and compacted files are kept compressed",
+    describe: "Whether this node compresses its cold files; encrypted records do not shrink",
   },
   "remote.storage.location": {
     flag: "remote-storage-location",

@@ -1,6 +1,6 @@
 /** The replicated settings of a log, by the keys and in the text that operators give. */
 import { settingByName, SETTINGS, shortKey, type SettingName } from "../../common/log-settings.ts";
-import { compacts, type LogSettings } from "../../statemachine/settings.ts";
+import type { LogSettings } from "../../statemachine/settings.ts";
 import { definitionOf } from "./keys.ts";
 import {
   InvalidValue,
@@ -47,15 +47,6 @@ export function isSameValue(key: string, one: string, other: string): boolean {
     if (error instanceof InvalidValue) return false;
     throw error;
   }
-}
-
-/** Returns a note for a user who has chosen a compaction strategy, if the log does not compact. */
-export function strategyNote(settings: Pick<LogSettings, "cleanupPolicy">): string | undefined {
-  if (compacts(settings)) return undefined;
-  return (
-    "compaction.strategy has no effect while cleanup.policy is delete; the policy compact or " +
-    "compact,delete turns on compaction, which deletes all records of a key but the newest"
-  );
 }
 
 /** Whether a setting has its default value. */

@@ -109,6 +109,7 @@ describe("a file with the section segmented_log", () => {
       /^f:5: .*zero_copy" has no effect.*decodes the records unless/,
       /^f:5: .*deflate in place of lz4/,
       /^f:4: .*enabled" has no effect: .*strategy" turns compaction off/,
+      /^f:4: min.cleanable.dirty.ratio has no effect while cleanup.policy is delete/,
     ];
     expect(notices).toEqual(expected.map((line) => expect.stringMatching(line)));
   });
@@ -118,8 +119,8 @@ describe("a file with the section segmented_log", () => {
     ["enabled: false, strategy: compact", "delete", "key", 1],
     ["enabled: true, strategy: compact", "compact,delete", "key", 0],
     ["strategy: [delete, compact]", "compact,delete", "key", 0],
-    ["enabled: true, strategy: tiered", "compact,delete", "tiered", 0],
-    ["strategy: tiered", "delete", "tiered", 1],
+    ["enabled: true, strategy: tiered", "compact,delete", "tiered", 1],
+    ["strategy: tiered", "delete", "tiered", 2],
     ["", "delete", "key", 0],
   ])("reads the compaction { %s } as %s", (keys, cleanupPolicy, compactionStrategy, count) => {
     const { config, notices } = resolve(`segmented_log.compaction: { ${keys} }`);
@@ -146,14 +147,14 @@ describe("a file with the section segmented_log", () => {
 });
 
 describe("a compaction strategy", () => {
-  it.each(["key", "merge"])("%s gets a notice if the log does not compact", (strategy) => {
+  it.each(["key", "time-window"])("%s gets a notice if the log does not compact", (strategy) => {
     expect(resolve("", {}, { "compaction-strategy": strategy }).notices).toEqual([
       expect.stringMatching(/^--compaction-strategy: .* no effect while cleanup.policy is delete/),
     ]);
   });
 
   it.each([
-    "log: { cleanup.policy: compact, compaction.strategy: merge }",
+    "log: { cleanup.policy: compact, compaction.strategy: merge, min.cleanable.dirty.ratio: 0.1 }",
     "log: { cleanup.policy: delete, compaction.strategy: key }",
   ])("gets no notice in %j", (text) => expect(resolve(text).notices).toEqual([]));
 });

@@ -55,7 +55,11 @@ export function addLogGauges(
       return all === 0 ? 0 : backlog(input) / all;
     },
   );
-  gauge("log_fragmentation_ratio", "Share of segments below half of segment.bytes.", fragmentation);
+  gauge(
+    "log_fragmentation_ratio",
+    "Share of segments that ended less than half full.",
+    fragmentation,
+  );
 
   gauge("compressed_segments", "Segments kept compressed.", (now) => compressed(now).length);
   gauge("compressed_plain_bytes", "Bytes of segments kept compressed, as they are read.", (now) =>
@@ -107,9 +111,21 @@ function backlog({ settings, segments, compactedTo }: RetentionInput): number {
   );
 }
 
+/** A segment is half full at half of any of its limits: bytes, records or age. */
 function fragmentation({ input }: LogStatistics): number {
-  const whole = retained(input).filter(({ state }) => state === "sealed");
+  const { segmentMs = Infinity, segmentRecords = Infinity } = input.settings;
+  const all = retained(input);
+  const whole = all.filter(({ state }) => state === "sealed");
   if (whole.length === 0) return 0;
-  const small = whole.filter(({ bytes }) => bytes * 2 < segmentLimit(input.settings));
+
+  const small = all.filter((one, at) => {
+    const endMs = all[at + 1]?.firstTimestamp ?? one.lastTimestamp;
+    const fullness = Math.max(
+      one.bytes / segmentLimit(input.settings),
+      (one.nextOffset - one.baseOffset) / segmentRecords,
+      (endMs - one.firstTimestamp) / segmentMs,
+    );
+    return one.state === "sealed" && fullness < 0.5;
+  });
   return small.length / whole.length;
 }

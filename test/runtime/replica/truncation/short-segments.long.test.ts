@@ -19,6 +19,33 @@ async function change(cluster: SmallCluster, changes: Partial<LogSettings>): Pro
   await cluster.result((await cluster.leadingLog()).replica().settings.change(changes));
 }
 
+describe("the fragmentation of a log", () => {
+  async function fragmentationOf(cluster: SmallCluster): Promise<unknown> {
+    const families = (await cluster.leader()).metrics();
+    return families.find(({ name }) => name === "balsa_log_fragmentation_ratio")?.samples[0]?.value;
+  }
+
+  it.each([{ segmentRecords: 5 }, { segmentMs: 2000 }])(
+    "counts a segment that was rolled early, but none that ends by %j",
+    async (settings) => {
+      const cluster = await SmallCluster.started(1, settings, LARGE);
+      await cluster.fill(5);
+      await cluster.simulation.runFor(4000);
+      await cluster.fill(1);
+      await cluster.agreed();
+      expect(await fragmentationOf(cluster)).toBe(0);
+
+      await cluster.result((await cluster.leadingLog()).replica().maintenance.roll());
+      await cluster.fill(1);
+      await cluster.result((await cluster.leadingLog()).replica().maintenance.roll());
+      await cluster.fill(1);
+      await cluster.agreed();
+
+      expect(await fragmentationOf(cluster)).toBeGreaterThan(0);
+    },
+  );
+});
+
 describe("segment.records", () => {
   it("counts on after all nodes have started again, also from a checkpoint", async () => {
     const cluster = await SmallCluster.started(1, { segmentRecords: 5 }, LARGE);

@@ -332,7 +332,7 @@ describe("a project with the package of a checkout that was not built", () => {
 
       for (const file of files) {
         const found = await run(suite, "node", "-p", `require.resolve("balsa/${file}")`);
-        expect(readFileSync(found.trim(), "utf8")).toBe(readFileSync(file, "utf8"));
+        expect(readFileSync(found.trim())).toEqual(readFileSync(join(installed, file)));
       }
     });
 

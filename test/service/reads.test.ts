@@ -70,6 +70,23 @@ describe("Read", () => {
     expect(answer.nextOffset).toBe(2);
   });
 
+  it.each([false, true])("sends only max_records, with raw_frames %s", async (rawFrames) => {
+    await using cluster = await startFakeCluster(1);
+    using log = new RawLogClient(cluster.addressOf("n1"));
+    await append(cluster, "a", "b", "c");
+    await append(cluster, "d", "e", "f");
+    const read = async (maxRecords: number) => {
+      const request = { ...READ, fromOffset: 1, maxRecords, rawFrames };
+      const { frames, nextOffset, records } = answerOf(await log.call("Read", request));
+      const all = [...records, ...[...iterateFrames(frames)].flatMap(frameRecords)];
+      return [all.map(({ offset, value }) => `${offset}${String(value)}`).join(" "), nextOffset];
+    };
+
+    expect(await read(1)).toEqual(["1b", 2]);
+    expect(await read(4)).toEqual(["1b 2c 3d 4e", 5]);
+    expect(await read(9)).toEqual([expect.stringContaining("1b 2c 3d 4e 5f"), 6]);
+  });
+
   it("returns at least one record, and more only within max_bytes", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));

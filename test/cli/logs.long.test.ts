@@ -117,6 +117,20 @@ describe("The commands", () => {
     await run("log delete shop-short --yes");
   });
 
+  it("keep the values on the command line of append in one batch", async () => {
+    await run("log create whole segment.records=2");
+
+    expect(await run("append --log whole a b c")).toMatchObject({ code: 0 });
+
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const segments = await eventually("the node has all records", async () => {
+      const { segments: all } = await client.log("whole").admin.segments();
+      return all.at(-1)?.nextOffset === 3 && all;
+    });
+    expect(segments.map(({ baseOffset }) => baseOffset)).toEqual([0]);
+    await run("log delete whole --yes");
+  });
+
   it("create, use, show and delete a log", async () => {
     expect(await run("log create orders retention.ms=1h")).toMatchObject({
       stdout: expect.stringContaining("created"),

@@ -325,11 +325,12 @@ class AppendRun {
    */
   async #segmentRecords(log: Log, signal: AbortSignal): Promise<number | undefined> {
     const args = this.#args;
-    const isOneRecord = args.value.length === 1 && !hasObjects(args);
+    // Values on the command line are one batch, which is written completely or not at all.
+    if (args.value.length > 0) return undefined;
     // A condition holds back other writers only for the first batch, which therefore stays whole.
     const hasCondition =
       args.expectNextOffset !== undefined || args.expectLastKeyOffset !== undefined;
-    if (isOneRecord || hasCondition) return undefined;
+    if (hasCondition) return undefined;
 
     const timeoutMs = Math.ceil(SETTINGS_TIME_SHARE * args.timeout);
     const settings = await log.admin.settings({ signal, timeoutMs }).catch(() => undefined);

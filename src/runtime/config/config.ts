@@ -267,8 +267,9 @@ function effectNotices(
   // A file from `config print` lists the default strategy beside the policy, which is correct.
   const hasPolicy = originOf("log.cleanup.policy") !== "default";
   const isListed = hasPolicy && isDefaultSetting(node.settings, "compactionStrategy");
-  const names = SETTINGS.filter(({ key }) => originOf(key) !== "default")
-    .map(({ name }) => name)
+  // Other values are defaults for named logs, which may be created with what those values need.
+  const names = (["compactionStrategy", "messageTimestampType", "maxMessageBytes"] as const)
+    .filter((name) => originOf(settingByName(name).key) !== "default")
     .filter((name) => name !== "compactionStrategy" || !isListed);
 
   const notices = effectNotes(names, node.settings, kafka !== undefined).map(

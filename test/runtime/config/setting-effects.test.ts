@@ -1,9 +1,23 @@
 import { describe, expect, it } from "vitest";
+import { SETTINGS } from "../../../src/common/log-settings.ts";
 import { resolveConfig } from "../../../src/runtime/config/config-file.ts";
+import type { ResolvedConfig } from "../../../src/runtime/config/config.ts";
+import { effectNotes } from "../../../src/runtime/config/setting-effects.ts";
+
+function resolve(lines: readonly string[]): ResolvedConfig {
+  const file = { path: "f", text: `${lines.join("\n")}\nnode.data-dir: d\n` };
+  return resolveConfig({ file, environment: {}, flags: {} });
+}
 
 function noticesOf(...lines: readonly string[]): readonly string[] {
-  const file = { path: "f", text: `${lines.join("\n")}\nnode.data-dir: d\n` };
-  return resolveConfig({ file, environment: {}, flags: {} }).notices;
+  return resolve(lines).notices;
+}
+
+/** Returns the notes for a user who gives these settings to one log. */
+function notesOf(...lines: readonly string[]): readonly string[] {
+  const given = SETTINGS.filter(({ key }) => lines.some((line) => line.includes(`${key}:`)));
+  const names = given.map(({ name }) => name);
+  return effectNotes(names, resolve(lines).config.node.settings).map(({ message }) => message);
 }
 
 const COMPACT = "log.cleanup.policy: compact";
@@ -24,21 +38,30 @@ describe("a setting that needs another one", () => {
     ["log.retention.keep.unprocessed: true", "log.retention.ms: 1h"],
     ["log.local.retention.ms: 1h", REMOTE],
     ["log.local.retention.bytes: 1GiB", REMOTE],
-    ["log.max.message.bytes: 1000", KAFKA],
-    ["log.message.timestamp.type: LogAppendTime", KAFKA],
-  ])("gets a notice in %j, and none with %j", (setting, needed) => {
+  ])("gets a note in %j, and none with %j or as a default for all logs", (setting, needed) => {
     const key = setting.replace(/^log\./, "").split(":")[0];
 
-    expect(noticesOf(setting)).toEqual([expect.stringContaining(`f:1: ${key} has no effect`)]);
-    expect(noticesOf(setting, needed)).toEqual([]);
+    expect(notesOf(setting)).toEqual([expect.stringContaining(`${key} has no effect`)]);
+    expect(notesOf(setting, needed)).toEqual([]);
+    expect(noticesOf(setting)).toEqual([]);
   });
 
+  it.each(["log.max.message.bytes: 1000", "log.message.timestamp.type: LogAppendTime"])(
+    "gets a notice in %j unless the node has a Kafka port",
+    (setting) => {
+      expect(noticesOf(setting)).toEqual([
+        expect.stringMatching(/^f:1: .* outside the Kafka port/),
+      ]);
+      expect(noticesOf(setting, KAFKA)).toEqual([]);
+    },
+  );
+
   it("gets no notice for its default value", () => {
-    expect(noticesOf("log.delete.retention.ms: 1d", "log.local.retention.ms: -2")).toEqual([]);
+    expect(notesOf("log.delete.retention.ms: 1d", "log.local.retention.ms: -2")).toEqual([]);
   });
 
   it("shares one notice with the settings that need the same", () => {
-    expect(noticesOf(LOW_RATIO, "snapshot.max.interval: 1m")).toEqual([
+    expect(notesOf(LOW_RATIO, "snapshot.max.interval: 1m")).toEqual([
       expect.stringContaining("min.cleanable.dirty.ratio and snapshot.max.interval have no effect"),
     ]);
   });

@@ -109,7 +109,6 @@ describe("a file with the section segmented_log", () => {
       /^f:5: .*zero_copy" has no effect.*decodes the records unless/,
       /^f:5: .*deflate in place of lz4/,
       /^f:4: .*enabled" has no effect: .*strategy" turns compaction off/,
-      /^f:4: min.cleanable.dirty.ratio has no effect while cleanup.policy is delete/,
     ];
     expect(notices).toEqual(expected.map((line) => expect.stringMatching(line)));
   });

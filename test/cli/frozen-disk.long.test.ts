@@ -69,7 +69,7 @@ describe.runIf(process.platform === "linux")("a node whose disk is frozen", () =
     disk.remove();
   });
 
-  it("answers probes and status, and continues when the disk does", async ({ skip }) => {
+  it("answers probes, scrapes and status, and continues when the disk does", async ({ skip }) => {
     if (!disk.mount()) skip("no file system can be mounted here");
     const where = ["--data-dir", join(disk.path, "d"), "--listen-client", "127.0.0.1:0"];
     node = new RunningBalsa(["start", ...where, "--listen-http", "127.0.0.1:0"]);
@@ -86,6 +86,8 @@ describe.runIf(process.platform === "linux")("a node whose disk is frozen", () =
     await eventually("a thread that waits for the disk", () => waitsForDisk(pid));
     const livez = await fetch(`${http}/livez`);
     expect(livez.status).toBe(200);
+    const metrics = await fetch(`${http}/metrics`);
+    expect(await metrics.text()).toContain("balsa_oldest_segment_age_seconds");
     expect((await balsa(["status"], { env })).stdout.toString()).toContain("n1");
 
     disk.thaw();

@@ -6,7 +6,12 @@ import { logService } from "../wire/protos.ts";
 import { kindOf } from "./producer/append-arguments.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/calls.ts";
 import { usageWarnings } from "./client-warnings.ts";
-import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";
+import {
+  type BalsaClient,
+  CLIENT_SETTINGS,
+  type ClientSettings,
+  openClient,
+} from "./log-client.ts";
 import { refuseOtherLog } from "./log-option.ts";
 import { checkClusterId, systemPorts } from "./system-client.ts";
 import type { Names } from "./usage-warnings.ts";
@@ -31,12 +36,12 @@ const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...
 export function connect(
   options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
-): Promise<Client> {
+): Promise<BalsaClient> {
   return connectThrough((access) => new ClientConnections(access), options, call);
 }
 
 /** Does what {@link connect} does, but the client reads from no other member than its endpoints. */
-export function connectFixed(options: ClientOptions, call: CallOptions): Promise<Client> {
+export function connectFixed(options: ClientOptions, call: CallOptions): Promise<BalsaClient> {
   return connectThrough((access) => new ClientConnections(access), options, call, true);
 }
 
@@ -46,7 +51,7 @@ export async function connectThrough(
   options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
   isFixed = false,
-): Promise<Client> {
+): Promise<BalsaClient> {
   const isAddresses = typeof options === "string" || Array.isArray(options);
   const given = (isAddresses ? { endpoints: options } : options) as ClientOptions;
   if (typeof given !== "object" || given === null) {

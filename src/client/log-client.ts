@@ -15,9 +15,9 @@ import {
   type ClientPorts,
 } from "./connection/calls.ts";
 import { Endpoints, type LeaderInfo } from "./connection/endpoints.ts";
-import { type Log, LogHandle, OpenWriters } from "./log.ts";
+import { type BalsaLog, type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./connection/log-binding.ts";
-import { createLogs, idIn, type LogOptions, type Logs } from "./admin/logs.ts";
+import { type BalsaLogs, createLogs, idIn, type LogOptions, type Logs } from "./admin/logs.ts";
 import { withOneTimeout } from "./admin/one-timeout.ts";
 import type { Names, Signatures } from "./usage-warnings.ts";
 import { ReadWindow } from "./reading/read-window.ts";
@@ -42,7 +42,7 @@ export const CLIENT_SETTINGS: Names<ClientSettings> = {
 
 const LOG_OPTIONS: Names<LogOptions> = { id: true };
 
-const LOGS_SIGNATURES: Signatures<Logs> = {
+const LOGS_SIGNATURES: Signatures<BalsaLogs> = {
   create: [true, "opaque", { ifNotExists: "boolean", partitions: true, ...CALL_OPTIONS }],
   extend: [true, true, { ...LOG_OPTIONS, ...CALL_OPTIONS }],
   list: [CALL_OPTIONS],
@@ -50,7 +50,10 @@ const LOGS_SIGNATURES: Signatures<Logs> = {
   delete: [true, { ...LOG_OPTIONS, ...CALL_OPTIONS }],
 };
 
-/** A connection to a cluster. Its {@link Log} methods work on the default log. */
+/**
+ * A connection to a cluster. Its {@link Log} methods work on the default log. Programs may
+ * implement this interface, so it gains no members.
+ */
 export interface Client extends Log, AsyncDisposable {
   /**
    * The id of the only cluster that this client calls. A restored or rescued cluster has a new id.
@@ -74,6 +77,13 @@ export interface Client extends Log, AsyncDisposable {
   close(): Promise<void>;
 }
 
+/** A client as Balsa returns it. Later releases may add members to this type. */
+export interface BalsaClient extends Client, BalsaLog {
+  log(name: string, options?: LogOptions): BalsaLog;
+  readonly logs: BalsaLogs;
+  on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaClient;
+}
+
 /**
  * Implements `connect` on the given ports. Closing the client closes their network.
  * @param isFixed whether reads go only to the given addresses, even if they fail there
@@ -84,7 +94,7 @@ export async function openClient(
   { clusterId, retry }: ClientSettings,
   call: CallOptions = {},
   isFixed = false,
-): Promise<Client> {
+): Promise<BalsaClient> {
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
   const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1), isFixed);
@@ -155,8 +165,8 @@ function checkLog(given: string, id: string | undefined): string {
   });
 }
 
-class LogClient extends LogHandle implements Client {
-  readonly logs: Logs;
+class LogClient extends LogHandle implements BalsaClient {
+  readonly logs: BalsaLogs;
   readonly #context: ClientContext;
   readonly #writers: OpenWriters;
   readonly #end: (error: LogError) => void;
@@ -176,7 +186,7 @@ class LogClient extends LogHandle implements Client {
     return this.#context.binding.clusterId;
   }
 
-  log(name: string, options?: LogOptions): Log {
+  log(name: string, options?: LogOptions): BalsaLog {
     const context = this.#context.forLog(name, idIn(options));
     context.mistakes?.checkOptions("log()", options, LOG_OPTIONS);
     return new LogHandle(context, this.#writers);

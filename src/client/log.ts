@@ -42,7 +42,7 @@ export interface LogOffsets {
 
 /**
  * One log of the cluster. Once the log is deleted, all calls fail with `LOG_NOT_FOUND`, even if a
- * new log gets the same name.
+ * new log gets the same name. Programs may implement this interface, so it gains no members.
  */
 export interface Log {
   readonly name: string;
@@ -52,17 +52,6 @@ export interface Log {
    */
   readonly id: string | undefined;
   producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
-  /**
-   * Returns up to `count` records from `offset` on, and never waits for new ones. There are fewer
-   * only at the end of the log. In a compacted log, they are the next records that are left.
-   * @param count default 1
-   * @throws LogError OFFSET_TRIMMED if the offset is before the start of the log
-   */
-  read<V = Uint8Array>(
-    offset: number,
-    count?: number,
-    options?: ReadCallOptions<V>,
-  ): Promise<LogRecord<V>[]>;
   tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
   /** Returns the log as a key-value map. The log needs compaction, or `key.index`. */
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
@@ -78,6 +67,22 @@ export interface Log {
    * listener becomes a process warning.
    */
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
+}
+
+/** A log as Balsa returns it. Later releases may add members to this type. */
+export interface BalsaLog extends Log {
+  /**
+   * Returns up to `count` records from `offset` on, and never waits for new ones. There are fewer
+   * only at the end of the log. In a compacted log, they are the next records that are left.
+   * @param count default 1
+   * @throws LogError OFFSET_TRIMMED if the offset is before the start of the log
+   */
+  read<V = Uint8Array>(
+    offset: number,
+    count?: number,
+    options?: ReadCallOptions<V>,
+  ): Promise<LogRecord<V>[]>;
+  on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaLog;
 }
 
 /** The busy producers, and the open groups and workers of a client, in all its logs. */
@@ -103,7 +108,7 @@ export class OpenWriters implements WriterOwner {
   }
 }
 
-export class LogHandle implements Log {
+export class LogHandle implements BalsaLog {
   readonly admin: Admin;
   readonly #context: ClientContext;
   readonly #writers: OpenWriters;

@@ -1,7 +1,7 @@
 import { toWireChanges } from "../client/admin/settings.ts";
 import { checkClusterId, systemPorts } from "../client/system-client.ts";
 import {
-  type Client,
+  type BalsaClient,
   CLIENT_SETTINGS,
   type ClientSettings,
   openClient,
@@ -77,7 +77,10 @@ const MAX_READY_POLLS = 2500;
  * @throws LogError INVALID_ARGUMENT, CORRUPT, STORAGE_FULL, or UNAVAILABLE if the directory is in
  *   use (with the `reason` "inUse") or the disk fails
  */
-export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
+export async function open(
+  directory: string | URL,
+  options: OpenOptions = {},
+): Promise<BalsaClient> {
   const path = await pathOf(directory);
   checkOptions(options);
   await checkTimers("open()");
@@ -93,7 +96,7 @@ export async function open(directory: string | URL, options: OpenOptions = {}): 
   }
 }
 
-async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Client> {
+async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<BalsaClient> {
   const { dataDirectory, nodeId } = resolved.config.node;
   const logger = quietLogger(dataDirectory);
   const halted = new AbortController();

@@ -1,13 +1,19 @@
 import { expect } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
-import { type Client, codecs, type Log, type TailOptions } from "../../src/client/index.ts";
+import {
+  type BalsaLog,
+  type BalsaClient,
+  codecs,
+  type Log,
+  type TailOptions,
+} from "../../src/client/index.ts";
 import type { Clock, Scheduler } from "../../src/common/ports.ts";
 import type { Caller, FaultRig } from "./fault-rig.ts";
 
 export interface CallSetting {
-  readonly client: Client;
+  readonly client: BalsaClient;
   readonly host: { readonly clock: Clock; readonly process: { readonly scheduler: Scheduler } };
-  readonly log: Log;
+  readonly log: BalsaLog;
   /**
    * A unique key, which also serves as a name. The log's last record has this key and the value
    * "given", and is at `offset`.
@@ -178,7 +184,7 @@ export async function tryCall(
   { connect, host }: Caller,
   call: PublicCall,
 ): Promise<void> {
-  let client: Client | undefined;
+  let client: BalsaClient | undefined;
   try {
     await tryCallOn(orders, host, async () => (client = await connect()), call);
   } finally {
@@ -190,7 +196,7 @@ export async function tryCall(
 export async function tryCallOn(
   orders: Log,
   host: CallSetting["host"],
-  connect: () => Promise<Client>,
+  connect: () => Promise<BalsaClient>,
   { prepare, run, writes = [] }: PublicCall,
 ): Promise<void> {
   const key = `run${(await orders.offsets()).highWatermark}x`;

@@ -1,5 +1,12 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { codecs, type Log, type LogSettings, type ReadCallOptions } from "../../src/index.ts";
+import {
+  type BalsaLog,
+  type Client,
+  codecs,
+  type Log,
+  type LogSettings,
+  type ReadCallOptions,
+} from "../../src/index.ts";
 import { createTestCluster } from "../../src/testing/index.ts";
 
 const codec = codecs.text;
@@ -17,7 +24,7 @@ async function start(settings: Partial<LogSettings> = {}) {
 }
 
 async function textOf(
-  log: Log,
+  log: BalsaLog,
   offset: number,
   count?: number,
   options?: ReadCallOptions<string>,
@@ -152,5 +159,32 @@ describe("read", () => {
       });
     }
     expect(await read([1, null, null])).toMatchObject([{ offset: 1 }]);
+  });
+
+  it("is not demanded of a program's own Log or Client", async () => {
+    const { client } = await start();
+    const log: Log = {
+      name: "own",
+      id: undefined,
+      admin: client.admin,
+      producer: (options) => client.producer(options),
+      tail: (options) => client.tail(options),
+      view: (options) => client.view(options),
+      group: (name, options) => client.group(name, options),
+      queue: (name, options) => client.queue(name, options),
+      offsets: () => client.offsets(),
+      on: () => log,
+    };
+    const own: Client = {
+      ...log,
+      clusterId: undefined,
+      log: () => log,
+      logs: { ...client.logs, create: async () => log },
+      on: () => own,
+      close: () => client.close(),
+      [Symbol.asyncDispose]: () => client.close(),
+    };
+
+    expect(await own.log("own").offsets()).toMatchObject({ highWatermark: 6 });
   });
 });

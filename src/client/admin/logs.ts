@@ -14,7 +14,7 @@ import {
 } from "../../common/log-settings.ts";
 import { settingIgnored, toWireChanges } from "./settings.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
-import type { Log } from "../log.ts";
+import type { BalsaLog, Log } from "../log.ts";
 
 export interface LogOptions {
   /** The `id` of an earlier handle. Calls fail with `LOG_NOT_FOUND` if the name has another id. */
@@ -82,10 +82,18 @@ export interface Logs {
   delete(name: string, options?: LogOptions & CallOptions): Promise<void>;
 }
 
+/** The logs of a cluster as Balsa returns them. Later releases may add members to this type. */
+export interface BalsaLogs extends Logs {
+  create(...args: Parameters<Logs["create"]>): Promise<BalsaLog>;
+}
+
 const TOKEN_BYTES = 8;
 
 /** @param cluster the context of the default log, whose leader creates and deletes logs */
-export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext) => Log): Logs {
+export function createLogs(
+  cluster: ClientContext,
+  handleOf: (log: ClientContext) => BalsaLog,
+): BalsaLogs {
   const list = async (options?: CallOptions): Promise<readonly LogInfo[]> => {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: false } as const;
     return (await callCluster(cluster, "read", "ListLogs", request, options)).logs.map(logInfo);

@@ -9,7 +9,7 @@ import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
 import type { Cancel, Random } from "../../common/ports.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
-import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
+import { type BalsaClient, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
@@ -148,7 +148,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   /** The nodes that have not started since their disk was empty. */
   readonly #empty: Set<SimHost>;
   /** The client that `append` uses. `#producers` has its producer for each log. */
-  #client: Client | undefined;
+  #client: BalsaClient | undefined;
   readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
   /** Undefined unless the test has asked for random faults. */
@@ -228,7 +228,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     return this.#random.next();
   }
 
-  async connect(settings?: ClientSettings): Promise<Client> {
+  async connect(settings?: ClientSettings): Promise<BalsaClient> {
     this.#limitTime();
     refuseOtherLog(settings);
     usageWarnings.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
@@ -597,7 +597,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     // A name lets the leader recognize duplicates even after the log is trimmed or compacted.
     const options = { name: "test-cluster", maxInFlight: 1 };
     const producer =
-      this.#producers.get(log) ?? (this.#client as Client).log(given).producer(options);
+      this.#producers.get(log) ?? (this.#client as BalsaClient).log(given).producer(options);
     this.#producers.set(log, producer);
     return producer;
   }
@@ -654,7 +654,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   }
 
   /** Runs `use` with a client that has only this node as its endpoint and does not retry. */
-  async #at<T>({ nodeId }: SimHost, use: (client: Client) => Promise<T>): Promise<T> {
+  async #at<T>({ nodeId }: SimHost, use: (client: BalsaClient) => Promise<T>): Promise<T> {
     const caller = new ClientProcess(this.#simulation, this.#simulation.fork(), this.#own.process);
     await using client = await caller.connect({ endpoints: [nodeId], retry: false }, ONE_ATTEMPT);
     return await use(client);
@@ -673,7 +673,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
 }
 
 async function readAll(
-  client: Client,
+  client: BalsaClient,
   { from, consistency, key, keyPrefix, log = DEFAULT_LOG_NAME }: TestReadOptions,
 ): Promise<LogRecord<string>[]> {
   const start = from === undefined ? "start" : { offset: from };

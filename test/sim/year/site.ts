@@ -1,4 +1,4 @@
-import type { Client } from "../../../src/client/index.ts";
+import type { BalsaClient } from "../../../src/client/index.ts";
 import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
@@ -53,7 +53,7 @@ export class Site extends Operator {
   hasFaults = true;
   /** What differs from the year's small clusters. It applies to the next new cluster. */
   options: Partial<Simulation["options"]> = {};
-  #connection: { readonly program: ClientProcess; readonly client: Client } | undefined;
+  #connection: { readonly program: ClientProcess; readonly client: BalsaClient } | undefined;
 
   constructor(seed: number) {
     super(seed);
@@ -65,12 +65,12 @@ export class Site extends Operator {
     return this.cluster.simulation;
   }
 
-  get connection(): { readonly program: ClientProcess; readonly client: Client } {
+  get connection(): { readonly program: ClientProcess; readonly client: BalsaClient } {
     if (this.#connection === undefined) throw new Error("the operator has not connected yet");
     return this.#connection;
   }
 
-  get client(): Client {
+  get client(): BalsaClient {
     return this.connection.client;
   }
 

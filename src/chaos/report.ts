@@ -1,5 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import type { NamedLog } from "../common/log-id.ts";
+import { skippedText } from "../sim/checkers/check.ts";
 import { type RunVerdict, outcomeOf, type Verdict, type Violation } from "../sim/checkers/index.ts";
 import { titleOf } from "../sim/checkers/named-logs.ts";
 import type { NamedLogRecord, ReadLog, RunRecord } from "../sim/observations/history.ts";
@@ -179,7 +180,7 @@ export function reportText(report: ChaosReport): string {
     ["recovered", report.recoveredMs === null ? "never" : `in ${seconds(report.recoveredMs)}`],
     ...loadLines(report),
     ...report.logs.map((log) => [`log ${log.name}`, logText(log)] as const),
-    ...(skipped.length === 0 ? [] : [["not judged", checksOf(skipped)] as const]),
+    ...(skipped.length === 0 ? [] : [["not judged", skippedText(skipped)] as const]),
     ...unchecked.map((reason) => ["UNCHECKED", reason] as const),
     ...violations.map(({ name, message }) => ["VIOLATION", `${name}: ${message}`] as const),
     ...(kept === null ? [] : [["kept", kept] as const]),
@@ -220,11 +221,6 @@ function appendsOf({ acknowledged, failed, unknown, records }: ChaosReport): str
 function logText({ acknowledged, deleted, verdict }: LogReport): string {
   const fate = deleted ? ", then deleted" : "";
   return `${formatCount(acknowledged)} acknowledged${fate}; ${VERDICTS[verdict]}`;
-}
-
-function checksOf(skipped: Verdict["skipped"]): string {
-  const { size } = new Set(skipped.map(({ name }) => name));
-  return `${size} of the checks, for which this run has no data; --json lists them`;
 }
 
 function counts(names: readonly string[]): Record<string, number> {

@@ -92,9 +92,7 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
   }
   if (index <= (view.commitIndex ?? 0)) {
     return answer(
-      "It is committed, so it stays: a leader had it, or a later " +
-        "entry, on a majority in the term " +
-        "of that entry.",
+      "It is committed, so every future leader will have it.",
       [synced],
     );
   }

@@ -20,6 +20,8 @@ describe("balsa sim", () => {
     const run = await balsa([...words, "--trace", trace]);
     expect(run.code).toBe(0);
     expect(text(run)).toContain("every checked promise was kept");
+    expect(text(run).match(/^ {2}not .*/gm)).toEqual([expect.stringMatching(/judged {2}\d+ of/)]);
+
     const replay = await balsa(["sim", "replay", trace, "--json"]);
     expect(replay.code).toBe(0);
     expect(JSON.parse(text(replay))).toMatchObject({ equal: true, violations: [] });

@@ -58,9 +58,7 @@ describe("why an entry is not committed", () => {
     const history = await after(4000);
     const text = reason(history, 4000, { kind: "entry", node: "n1", index: 3 });
     expect(text).toBe(
-      "It is committed, so it stays: a leader had it, or a later " +
-        "entry, on a majority in the term " +
-        "of that entry. " +
+      "It is committed, so every future leader will have it. " +
         "n1, n2 and n3 synced it; a majority is 2 of 3.",
     );
   });

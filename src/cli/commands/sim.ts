@@ -2,6 +2,7 @@ import { writeFile } from "node:fs/promises";
 import { makeDurable } from "../../common/system-durable-file.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
+import { skippedText } from "../../sim/checkers/check.ts";
 import { replayLine } from "../../sim/options.ts";
 import type { RunResult } from "../../sim/run.ts";
 import { defineCommand, integer } from "../command.ts";
@@ -67,7 +68,7 @@ function textOf(result: RunResult): string {
     `  faults      ${injected.map(([kind, times]) => `${kind} ${times}`).join(", ") || "none"}`,
     `  rare states ${Object.keys(rareStates).length} reached`,
     ...halts.map(({ nodeId, kind, reason }) => `  halted      ${nodeId} (${kind}): ${reason}`),
-    ...skipped.map(({ name, reason }) => `  not checked ${name}: ${reason}`),
+    ...(skipped.length === 0 ? [] : [`  not judged  ${skippedText(skipped)}`]),
     ...violations.map(({ name, message }) => `  VIOLATION   ${name}: ${message}`),
     ...unchecked.map((reason) => `  UNCHECKED   ${reason}`),
   ];

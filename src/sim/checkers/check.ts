@@ -87,3 +87,9 @@ export class Findings {
     return [...this.#kept, { ...this.#label, message: `and ${this.#others} more` }];
   }
 }
+
+/** Sums up the checks that did not apply, in one line of a report. */
+export function skippedText(skipped: readonly CheckLabel[]): string {
+  const { size } = new Set(skipped.map(({ name }) => name));
+  return `${size} of the checks, for which this run has no data; --json lists them`;
+}

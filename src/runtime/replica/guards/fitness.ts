@@ -175,8 +175,9 @@ export class Fitness implements FitnessApi {
    */
   #causes(): readonly UnfitCause[] {
     const { leader, state, unrepaired, validation } = this.#context;
-    const { compactedKeys, fileRepair, keyIndex } = this.#parts;
-    const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn);
+    const { compactedKeys, fileRepair, keyIndex, reader } = this.#parts;
+    // An index cannot read the log before this node has heard from a leader. That is not a fault.
+    const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn && reader.isReadable);
     const isCorrupt = (unrepaired.status() ?? fileRepair.awaited) !== undefined;
     const graceChecks = leader.role === "leader" ? LOST_SEGMENT_GRACE_CHECKS : 0;
 

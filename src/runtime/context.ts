@@ -48,6 +48,8 @@ export interface NodeOptions extends BudgetOptions {
   readonly maxAppendEntriesBytes: number;
   /** The limit on the bytes that a compaction reads plus writes. If omitted, there is no limit. */
   readonly cleanerBytesPerSecond?: number | undefined;
+  /** How long the leader keeps old segments for a silent follower. Only a lesson shortens it. */
+  readonly followerLiveMs?: number | undefined;
   /** How this node compresses its cold files. The default is `none`. */
   readonly compressionType?: CompressionType | undefined;
   /** The uncompressed size of each block of a compressed file. If omitted, the default applies. */

@@ -55,6 +55,7 @@ export interface SimulationOptions {
   readonly scrubBytesPerSecond?: number;
   readonly cleanerThreads?: number;
   readonly cleanerBytesPerSecond?: number | undefined;
+  readonly followerLiveMs?: number;
   /** Settings of the log that differ from the defaults. */
   readonly settings?: Partial<LogSettings>;
   /** If true, segments are deleted and compacted, and an operator runs admin commands. */
@@ -339,6 +340,7 @@ export function nodeOptions(
     scrubsContinuously: true,
     cleanerThreads: options.cleanerThreads,
     cleanerBytesPerSecond: options.cleanerBytesPerSecond,
+    followerLiveMs: options.followerLiveMs,
     namedLogFiles: options.namedLogFiles ?? 3,
     journalBytes: journalBytes(options),
     compressionType: options.compression === true ? "deflate" : "none",

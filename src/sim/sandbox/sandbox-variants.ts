@@ -12,14 +12,18 @@ const SNAPSHOT_WINDOW = { chunkBytes: 128, windowBytes: 256 };
 
 const KEEP_LITTLE: Partial<LogSettings> = { retentionBytes: RETAINED_SEGMENTS * SEGMENT_BYTES };
 
+const SHORT_LOG: Partial<SimulationOptions> = {
+  segmentBytes: SHORT_SEGMENT_BYTES,
+  settings: { retentionBytes: 2 * SHORT_SEGMENT_BYTES },
+};
+
 /** How the nodes of each variant differ from the usual ones. */
 const DIFFERENCES: Readonly<Record<Variant, Partial<SimulationOptions>>> = {
   kept: { settings: {} },
   quiet: {},
-  short: {
-    segmentBytes: SHORT_SEGMENT_BYTES,
-    settings: { retentionBytes: 2 * SHORT_SEGMENT_BYTES },
-  },
+  short: SHORT_LOG,
+  // The usual ten seconds would take half a minute in slow motion.
+  burst: { ...SHORT_LOG, followerLiveMs: 1000 },
   compact: { settings: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } },
   // The producer appends often, and finds a lost append in the log only while it is there.
   retry: { segmentBytes: 9000, settings: {} },

@@ -25,6 +25,8 @@ const DELAY_MS_MIN = 8;
 const DELAY_MS_MAX = 22;
 /** The action `append` makes this many appends, which is enough to see them travel together. */
 const APPENDS_AT_ONCE = 12;
+/** In the variant `burst`, one action makes so many appends that a snapshot replaces most. */
+const BURST_APPENDS = 72;
 /**
  * In the variant `stream`, one action makes this many appends. They are spaced so that the page
  * shows separate messages, and all are sent before a follower's first answer arrives.
@@ -58,6 +60,7 @@ export class Sandbox {
   readonly #operator: SandboxOperator;
   readonly #failpoints: SimFailpoints;
   readonly #isStream: boolean;
+  readonly #appendsAtOnce: number;
   readonly #clocks = new Map<string, JumpingClock>();
   /** The `drop` actions that still wait for their message. */
   readonly #drops = new Set<SandboxAction>();
@@ -68,6 +71,7 @@ export class Sandbox {
     const { seed, actions, variant } = scenario;
     this.emit = emit;
     this.#isStream = variant === "stream";
+    this.#appendsAtOnce = variant === "burst" ? BURST_APPENDS : APPENDS_AT_ONCE;
 
     const simulation = new Simulation(seed, {
       ...sandboxOptions(scenario),
@@ -204,7 +208,7 @@ export class Sandbox {
       for (let i = 0; i < STREAM_APPENDS; i++) {
         this.simulation.time.plan(i * STREAM_APPEND_EVERY_MS, () => this.#append(1));
       }
-    } else for (let i = 0; i < APPENDS_AT_ONCE; i++) this.#append(1);
+    } else for (let i = 0; i < this.#appendsAtOnce; i++) this.#append(1);
   }
 
   #append(records: number): void {

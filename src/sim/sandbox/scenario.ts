@@ -40,6 +40,9 @@ export const VARIANTS = [
   "quiet",
   // Like `quiet`, but the log keeps so little that a snapshot soon replaces most of it.
   "short",
+  // Like `short`, but one `append` fills many segments, and the leader soon stops keeping
+  // them for a stopped follower.
+  "burst",
   // Like `quiet`, but each record has a key, and the log keeps the newest record of each key.
   "compact",
   // The client finds out what became of each append, and sends it again if it is not in the log.
@@ -60,7 +63,7 @@ export const VARIANTS = [
 ] as const;
 export type Variant = (typeof VARIANTS)[number];
 
-/** The size of a segment in the variant `short`. */
+/** The size of a segment in the variants `short` and `burst`. */
 export const SHORT_SEGMENT_BYTES = 900;
 
 /** The group for which `consume` reads. */

@@ -293,8 +293,8 @@ export const RETENTION: Lesson = {
 const REPLACED_SHARE_MIN = 2 / 3;
 
 /**
- * Whether a node's snapshot replaces enough entries. The share is required only in the variant
- * `short`: real nodes may have any history, and links with another variant keep their verdict.
+ * Whether a node's snapshot replaces enough entries. The share is required only with short
+ * segments: real nodes may have any history, and links with other segments keep their verdict.
  */
 function hasReplacedEnough(now: Moment, node: string): boolean {
   const view = now.viewOf(node);
@@ -312,8 +312,8 @@ export const SNAPSHOT: Lesson = {
     "deleted after a while. If the node was away for too long, nobody has those entries any more.",
   watchFor: [
     "The log of the stopped node stays where it was. Those of the others move away from it.",
-    "Each frame is a segment. A thick frame means that a snapshot covers the segment. It is " +
-      "then deleted, and crossed out.",
+    "Each outline around entries is a segment. Deleted segments are crossed out, and leave a " +
+      "gap. Only the small grey box remains of them: the snapshot.",
     "When the node is back, a copy of the snapshot travels to it from the leader.",
   ],
   question: {
@@ -352,13 +352,11 @@ export const SNAPSHOT: Lesson = {
     },
     {
       text:
-        "Append until a snapshot has replaced most of the leader's log. At first the leader " +
-        "keeps the entries for the stopped node, so this takes a while.",
+        "Append many records, and wait until a snapshot has replaced most of the leader's log. " +
+        "At first the leader keeps entries for the stopped node.",
       commands: [KEEP_LITTLE, "seq 3000000 | balsa append"],
-      hint:
-        "Leave the node down, and click Append about fifteen times. Choose a higher speed if you " +
-        "like.",
-      solution: append,
+      hint: "Leave the node down, and click Append once.",
+      solution: (now, begin) => (now.records > begin.records ? [] : append()),
       wrongTurn: (now) =>
         now.stopped.length > 0
           ? undefined
@@ -380,7 +378,7 @@ export const SNAPSHOT: Lesson = {
       watch: (begin) => (now) => now.happened("snapshot.installed", begin) && now.isLevel,
     },
   ],
-  scenario: { seed: 2, nodes: 3, actions: [], variant: "short" },
+  scenario: { seed: 2, nodes: 3, actions: [], variant: "burst" },
   startMs: 2800,
   emphasis: "files",
   controls: ["append", "kill"],

@@ -3,13 +3,18 @@ import type { SceneHistory } from "../../../src/view/history.ts";
 import { Moment } from "../../../src/view/moment.ts";
 import { laneOf, layoutOf, segmentsOf } from "../../../src/view/page/layout.ts";
 import { groupsOf, LogAxis } from "../../../src/view/page/log-axis.ts";
-import { Learner } from "../support/learner.ts";
+import { Learner, on } from "../support/learner.ts";
 
-describe("the leader's row at the end of the appends in the lesson on snapshots", () => {
+describe("the leader's row while it keeps many segments for a stopped follower", () => {
   let history: SceneHistory;
   beforeAll(async () => {
-    const learner = await Learner.begin("snapshot");
-    await learner.solveUntil(2);
+    const scenario = { seed: 2, nodes: 3, actions: [], variant: "short" } as const;
+    const learner = await Learner.begin("snapshot", { scenario, atMs: 2800 });
+    await learner.solveUntil(1);
+    for (let waitedMs = 0; learner.run.stepsDone < 2; waitedMs += 40) {
+      if (waitedMs % 300 < 40) learner.do([on("append")]);
+      await learner.wait(40);
+    }
     ({ history } = learner);
   });
 

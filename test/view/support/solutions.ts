@@ -129,7 +129,8 @@ export const SOLUTIONS: Readonly<Record<string, (student: Student) => Promise<vo
   retention: (student) => student.until(1, appending(student, 3)),
   async snapshot(student) {
     await student.on(FOLLOWER, "Kill");
-    await student.until(2, appending(student, 3));
+    await student.click("Append");
+    await student.until(2);
     await student.on(DOWN, "Start");
     await student.until(3);
   },

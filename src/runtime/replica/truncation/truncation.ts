@@ -132,8 +132,8 @@ export class Truncation {
 
   /** Gathers the facts from which `decideRetention` decides. */
   retentionInput(): RetentionInput {
-    const { clock, core, log, state } = this.#context;
-    const liveSinceMs = clock.nowMs() - FOLLOWER_LIVE_MS;
+    const { clock, core, log, options, state } = this.#context;
+    const liveSinceMs = clock.nowMs() - (options.followerLiveMs ?? FOLLOWER_LIVE_MS);
 
     return {
       segments: log.segments(),

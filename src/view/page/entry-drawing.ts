@@ -12,6 +12,8 @@ const LOW_SHARE = 0.5;
 const TEXT_PX_MIN = 7;
 /** The height of the tag with the number of a term. */
 const TAG_PX = 13;
+/** The outline of an entry that is not on the disk yet. */
+export const UNSYNCED_DASH: readonly number[] = [3, 2.5];
 
 interface Cell {
   readonly view: NodeView;
@@ -20,6 +22,16 @@ interface Cell {
   readonly y: number;
   readonly width: number;
   readonly isSelected: boolean;
+}
+
+/** Begins the path of an entry's box in `area`. A low box is for an entry without records. */
+export function traceEntry(
+  pen: Pen,
+  { x, y, width, height }: Pick<Spot, "x" | "y" | "width" | "height">,
+  isLow: boolean,
+): Pen {
+  const own = isLow ? height * LOW_SHARE : height;
+  return pen.box(x, y + (height - own) / 2, width, own, isLow ? own / 2 : 3.5);
 }
 
 /**
@@ -39,15 +51,14 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const batch = batchAt(view.batches, index);
   const isLow = batch?.records === 0;
 
-  const height = isLow ? cellHeight * LOW_SHARE : cellHeight;
-  pen.box(x + 1.5, middleY - height / 2, width, height, isLow ? height / 2 : 3.5);
+  traceEntry(pen, { x: x + 1.5, y, width, height: cellHeight }, isLow);
   if (isCorrupt) {
     pen.fill(theme.panel).stroke(theme.bad, { width: 1.5 }).cross(middleX, middleY, 5, theme.bad);
   } else if (isCommitted) pen.fill(colour);
   else {
     pen.fill(theme.panel);
     if (isSynced) pen.fill(colour, 0.3);
-    pen.stroke(colour, { width: 1.5, dash: isSynced ? [] : [3, 2.5] });
+    pen.stroke(colour, { width: 1.5, dash: isSynced ? [] : UNSYNCED_DASH });
   }
 
   const write = (text: string, down: number): void => {
@@ -83,10 +94,11 @@ export function drawTerms(pen: Pen, axis: LogSpan, { node, view, cellY }: Lane):
     tags.push({ x, width: pen.widthOf(label, style) + 6, first, last: term, label });
   }
 
-  const y = cellY - TAG_PX / 2;
+  // After a snapshot the first box may be tall, and the tag must not hide its index.
+  const y = cellY - TAG_PX / 2 - (firstIndex > 1 ? 3 : 0);
   return tags.map(({ x, width, first, last, label }): Spot => {
     pen.box(x, y, width, TAG_PX, 3).fill(termColour(pen.theme, last)).stroke(pen.theme.panel);
-    pen.text(label, x + 3, cellY + 0.5, style);
+    pen.text(label, x + 3, y + TAG_PX / 2 + 0.5, style);
     const which = first === last ? `term ${last}` : `terms ${first} to ${last}`;
     return { x, y, width, height: TAG_PX, text: `Here ${node} has entries of ${which}.` };
   });

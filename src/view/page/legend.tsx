@@ -15,7 +15,8 @@ const MORE_SHAPES: Readonly<Record<string, readonly Shape[]>> = {
     ["wide grey active", "active segment, and how full it is"],
     ["wide grey pale dashed", "segment only in remote storage"],
     ["wide bad dashed", "deleted segment", "×"],
-    ["wide grey full", "snapshot; in a frame if compacted"],
+    ["wide grey full", "snapshot; with an outline if compacted"],
+    ["wide line bad dotted", "deleted entries"],
     ["wide covered full", "segment that the newest snapshot covers"],
     ["wide ink bracket", "one sync"],
     ["ink bare", "position in the log", "▲"],
@@ -30,7 +31,7 @@ const MORE_SHAPES: Readonly<Record<string, readonly Shape[]>> = {
     ["wide line bad dashed", "cut link", "×"],
   ],
   Messages: [
-    ["full lifted", "entries"],
+    ["dashed lifted", "entries; filled if committed"],
     ["wide ink full lifted", "snapshot"],
     ["wide ink dashed", "where the snapshot will arrive"],
     ["round dot full", "heartbeat"],

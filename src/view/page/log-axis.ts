@@ -82,7 +82,12 @@ export class LogAxis {
       width - CELLS_MIN * cellWidth,
       (segments - 1) * SEGMENT_PX,
     );
-    const pressed = isTooLong ? Math.max(forEntries, forSegments) : 0;
+    const forOlder = Math.max(forEntries, forSegments);
+    // The gap of deleted entries gives up to half of its room, if the rest then fits as cells.
+    const kept = end - Math.max(...lanes.map(({ view }) => firstPlaceOf(view)));
+    const spare = width - kept * cellWidth - 1;
+    const narrowed = hasSnapshot && spare > forOlder / 2 ? Math.min(spare, forOlder) : forOlder;
+    const pressed = isTooLong ? narrowed : 0;
     const shown = (width - pressed) / cellWidth;
     const wanted = isTooLong ? end - Math.floor(shown) : first;
 
@@ -155,7 +160,7 @@ function widthForArrivals(
   return fitting;
 }
 
-/** One segment, or the sum of `count` neighbours that are drawn in one frame. */
+/** One segment, or the sum of `count` neighbours that are drawn in one outline. */
 export type SegmentGroup = SegmentPicture & { readonly count: number };
 
 /** Puts segments that are too thin to be told apart into groups with their like. */

@@ -1,7 +1,9 @@
 import type { MessageRecord } from "../../common/scene/scene.ts";
+import { batchAt } from "../batches.ts";
 import { marksOf } from "../lab-messages.ts";
 import type { Emphasis } from "../lessons/lesson.ts";
 import { indexRangeText } from "../numbers.ts";
+import { traceEntry, UNSYNCED_DASH } from "./entry-drawing.ts";
 import type { LogSpan } from "./log-axis.ts";
 import { type Pen, termColour } from "./pen.ts";
 import type { Spot } from "./selection.ts";
@@ -68,29 +70,70 @@ function drawMark(pen: Pen, mark: string, x: number, y: number): void {
   pen.text(mark, left + width / 2, y - 18, style);
 }
 
-/** Draws the entries of a message in flight, each above its own place in the log. */
+/** Neighbouring entries of a message that look alike, and so share a box. */
+interface Run {
+  readonly first: number;
+  last: number;
+  readonly term: number;
+  readonly isLow: boolean;
+  readonly isCommitted: boolean;
+}
+
+function runsOf({ from, message }: Flight, [first, last]: readonly [number, number]): Run[] {
+  const commitIndex = Number(message.fields["leaderCommit"] ?? 0);
+  const runs: Run[] = [];
+  for (let index = first; index <= last; index++) {
+    const term = termOf(from.view, index) || message.term;
+    const isLow = batchAt(from.view.batches, index)?.records === 0;
+    const isCommitted = index <= commitIndex;
+
+    const run = runs.at(-1);
+    if (run?.term === term && run.isLow === isLow && run.isCommitted === isCommitted) {
+      run.last = index;
+    } else runs.push({ first: index, last: index, term, isLow, isCommitted });
+  }
+  return runs;
+}
+
+/**
+ * Draws the entries of a message in flight, each above its own place in the log. They have the
+ * shapes of the boxes there, and are filled only if the message says that they are committed.
+ */
 function drawEntries(
   pen: Pen,
-  { layout, axis, from, to, message }: Flight,
-  [first, last]: readonly [number, number],
+  flight: Flight,
+  entries: readonly [number, number],
   share: number,
 ): Place {
+  const { layout, axis, from, to } = flight;
+  const { theme } = pen;
+  const height = layout.cellHeight;
   const eased = share < 0.5 ? 2 * share * share : 1 - (-2 * share + 2) ** 2 / 2;
   const y = from.cellY + (to.cellY - from.cellY) * eased;
-  const left = Math.max(axis.x(first), layout.logLeft) + 1.5;
-  const right = Math.min(axis.x(last + 1), layout.logRight + 12);
-  const width = Math.max(8, right - left - 1.5);
 
-  const { theme } = pen;
-  const colour = termColour(theme, termOf(from.view, last) || message.term);
-  pen.lifted(() => pen.box(left, y, width, layout.cellHeight, 3.5).fill(colour));
-  pen.stroke(theme.panel, { width: 1.5 });
+  const spanOf = (first: number, last: number): { x: number; width: number } => {
+    const x = Math.max(axis.x(first), layout.logLeft) + 1.5;
+    const right = Math.min(axis.x(last + 1), layout.logRight + 12);
+    return { x, width: Math.max(8, right - x - 1.5) };
+  };
 
-  const middle = [left + width / 2, y + layout.cellHeight / 2] as const;
-  const style = { size: last > 99 ? 9 : 11, align: "center", fill: theme.on } as const;
-  const label = indexRangeText(first, last);
-  if (pen.widthOf(label, style) <= width + 2) pen.text(label, ...middle, style);
-  return [...middle, Math.max(10, width / 2)];
+  for (const { first, last, term, isLow, isCommitted } of runsOf(flight, entries)) {
+    const { x, width } = spanOf(first, last);
+    const colour = termColour(theme, term);
+    traceEntry(pen, { x, y, width, height }, isLow);
+    pen.lifted(() => pen.fill(isCommitted ? colour : theme.panel));
+    if (isCommitted) pen.stroke(theme.panel, { width: 1.5 });
+    else pen.stroke(colour, { width: 1.5, dash: UNSYNCED_DASH });
+
+    const fill = isCommitted ? theme.on : theme.ink;
+    const style = { size: last > 99 ? 9 : 11, align: "center", fill } as const;
+    const label = indexRangeText(first, last);
+    const fits = pen.widthOf(label, style) <= width + 2;
+    if (fits) pen.text(label, x + width / 2, y + height / 2, style);
+  }
+
+  const { x, width } = spanOf(...entries);
+  return [x + width / 2, y + height / 2, Math.max(10, width / 2)];
 }
 
 /** Draws a message without entries: votes as ballots, heartbeats and results as dots. */

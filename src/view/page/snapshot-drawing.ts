@@ -20,18 +20,46 @@ import type { Spot } from "./selection.ts";
 const APPROACH_MS = 1200;
 /** A deleted segment is crossed out only if it is wider than this many pixels. */
 const CROSSED_PX_MIN = 12;
+/** A thinner one is not drawn, because its outline would be a mere stroke. */
+const OUTLINED_PX_MIN = 6;
+/** A narrower gap between a snapshot and the log is not marked. */
+const GAP_PX_MIN = 12;
 
-/** Draws a node's snapshot in the place of the entries that it has replaced. */
+/** Returns the width of a node's snapshot, which does not grow with the entries it replaces. */
+export function snapshotWidthOf(layout: Layout, axis: LogSpan, view: NodeView): number {
+  return Math.min(layout.snapshotWidth, axis.x(firstPlaceOf(view)) - layout.logLeft);
+}
+
+/** Draws a node's snapshot as a small box, and the gap that the deleted entries have left. */
 export function drawSnapshot(pen: Pen, layout: Layout, axis: LogSpan, lane: Lane): readonly Spot[] {
   const { node, view, cellY: y } = lane;
   const text = snapshotText(node, view);
   const index = replacedIndexOf(view);
   if (index === 0) return [];
+
   const { logLeft: x, cellHeight: height } = layout;
-  const width = axis.x(firstPlaceOf(view)) - x;
+  const width = snapshotWidthOf(layout, axis, view);
   pen.box(x + 1.5, y, width - 4, height, 3.5).fill(pen.theme.quiet);
   drawName(pen, layout, y, width, index);
-  return [{ x, y, width, height, text, selection: { kind: "node", node } }];
+
+  const end = axis.x(firstPlaceOf(view));
+  drawGap(pen, layout, lane, x + width, end);
+  return [{ x, y, width: end - x, height, text, selection: { kind: "node", node } }];
+}
+
+/** Draws a dotted line where the deleted entries were, and names them above it. */
+function drawGap(pen: Pen, layout: Layout, lane: Lane, left: number, right: number): void {
+  if (right - left < GAP_PX_MIN) return;
+  const { bad } = pen.theme;
+  const y = lane.cellY + layout.cellHeight / 2;
+  pen.line([left + 2, y], [right - 4, y]).stroke(bad, { width: 1.5, dash: [2, 5] });
+
+  const style = { size: 12, fill: bad, align: "center" } as const;
+  const range = indexRangeText(1, firstPlaceOf(lane.view) - 1);
+  const label = [`${range} deleted`, "deleted"].find(
+    (text) => pen.widthOf(text, style) < right - left - 4,
+  );
+  if (label !== undefined) pen.text(label, (left + right) / 2, lane.cellY - layout.labelGap, style);
 }
 
 /**
@@ -59,21 +87,13 @@ export function drawDeleted(
   });
 
   for (const { x, width } of spots) {
-    pen.box(x + 1.5, y, width - 3, height, 5).fill(panel, 0.85);
+    if (width < OUTLINED_PX_MIN) continue;
+    pen.box(x + 1.5, y, width - 3, height, 5).fill(panel);
     pen.stroke(bad, { width: 1.5, dash: [4, 3] });
     const radius = Math.min(8, width / 5);
     if (width > CROSSED_PX_MIN) pen.cross(x + width / 2, y + height / 2, radius, bad);
   }
 
-  const last = spots.at(-1);
-  const style = { size: 11.5, fill: bad, align: "right" } as const;
-  const right = last === undefined ? 0 : last.x + last.width - 4;
-  // Omit the label "deleted" if it would overlap the label of a compacted segment, which is drawn
-  // above the snapshot.
-  const isTaken =
-    view.segments?.[0]?.state === "compacted" &&
-    right - pen.widthOf("deleted", style) < layout.logLeft + layout.snapshotWidth + 4;
-  if (last !== undefined && !isTaken) pen.text("deleted", right, cellY - layout.labelGap, style);
   return spots;
 }
 
@@ -86,18 +106,17 @@ interface Flight {
 }
 
 /** Draws a snapshot on its way from one node to another, and the place where it will arrive. */
-export function drawTransfer(pen: Pen, layout: Layout, axis: LogSpan, flight: Flight): Spot {
+export function drawTransfer(pen: Pen, layout: Layout, flight: Flight): Spot {
   const { transfer, from, to, nowMs, shortestMs } = flight;
   const { sentMs, endMs, arrives, lastIndex, bytes } = transfer;
   const { ink, panel } = pen.theme;
-  const { logLeft: x, logRight, cellHeight: height, snapshotWidth } = layout;
+  const { logLeft: x, cellHeight: height, snapshotWidth: width } = layout;
 
   const way = to.cellY - from.cellY;
   const share = arrives
     ? (nowMs - sentMs) / Math.max(endMs - sentMs, shortestMs)
     : Math.min(1, (nowMs - sentMs) / APPROACH_MS) * (1 - (height + 6) / Math.abs(way));
   const y = from.cellY + way * share;
-  const width = Math.max(snapshotWidth, Math.min(axis.x(lastIndex + 1), logRight) - x);
 
   pen.box(x + 1.5, to.cellY, width - 4, height, 3.5).stroke(ink, { width: 1.5, dash: [4, 3] });
   pen.lifted(() => pen.box(x + 1.5, y, width - 4, height, 3.5).fill(ink));
@@ -118,17 +137,16 @@ export function drawTransfer(pen: Pen, layout: Layout, axis: LogSpan, flight: Fl
 
 /** Draws the label of a snapshot on up to two lines, and leaves out what does not fit. */
 function drawName(pen: Pen, layout: Layout, y: number, width: number, index: number): void {
-  const { logLeft, cellHeight, snapshotWidth } = layout;
-  const room = Math.min(width, snapshotWidth);
+  const { logLeft, cellHeight } = layout;
   const size = Math.min(12, cellHeight / 2 - 1);
   const style = { size, align: "center", fill: pen.theme.panel } as const;
-  const fits = (text: string): boolean => pen.widthOf(text, style) < room - 6;
+  const fits = (text: string): boolean => pen.widthOf(text, style) < width - 6;
   const range = indexRangeText(1, index);
   const lines = [["snapshot"], [`replaces ${range}`, range]].flatMap(
     (texts) => texts.find(fits) ?? [],
   );
   for (const [row, text] of lines.entries()) {
     const down = (row - (lines.length - 1) / 2) * (size + 1);
-    pen.text(text, logLeft + room / 2, y + cellHeight / 2 + down, style);
+    pen.text(text, logLeft + width / 2, y + cellHeight / 2 + down, style);
   }
 }

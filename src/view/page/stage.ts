@@ -1,13 +1,13 @@
 import { sizeText } from "../../common/event-text.ts";
 import type { SegmentPicture } from "../../common/scene/scene.ts";
-import type { SceneHistory } from "../history.ts";
+import type { NodeView, SceneHistory } from "../history.ts";
 import type { Emphasis } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
-import { indexRangeText, offsetRangeText, shortNames } from "../numbers.ts";
+import { indexRangeText, indexText, offsetRangeText, shortNames } from "../numbers.ts";
 import { transfersAt } from "../snapshots.ts";
 import { drawCursors } from "./cursors.ts";
 import { cellText, drawCell, drawTerms } from "./entry-drawing.ts";
-import { groupsOf, LogAxis, type LogSpan, type SegmentGroup } from "./log-axis.ts";
+import { firstPlaceOf, groupsOf, LogAxis, type LogSpan, type SegmentGroup } from "./log-axis.ts";
 import { drawMessage, isDrawn } from "./message-drawing.ts";
 import {
   badgeText,
@@ -24,7 +24,7 @@ import {
 } from "./layout.ts";
 import { Pen, termColour, type Theme } from "./pen.ts";
 import { type Selection, type Spot, spotAt } from "./selection.ts";
-import { drawDeleted, drawSnapshot, drawTransfer } from "./snapshot-drawing.ts";
+import { drawDeleted, drawSnapshot, drawTransfer, snapshotWidthOf } from "./snapshot-drawing.ts";
 import { drawSyncs, drawWindow } from "./stream-drawing.ts";
 
 /** The ring around a node is full when this much time is left before the node campaigns. */
@@ -109,7 +109,7 @@ export class Stage {
     this.#transfers = transfersAt(history, nowMs, shortestMs).flatMap((transfer) => {
       const [from, to] = [laneNamed(transfer.from), laneNamed(transfer.to)];
       if (from === undefined || to === undefined) return [];
-      return drawTransfer(pen, layout, axis, { transfer, from, to, nowMs, shortestMs });
+      return drawTransfer(pen, layout, { transfer, from, to, nowMs, shortestMs });
     });
     this.spots.push(...this.#transfers);
 
@@ -210,11 +210,7 @@ export class Stage {
     const { node, cellY, view } = lane;
     const { firstIndex, lastIndex, bytes, state, file, count } = segment;
 
-    // The first compacted segment is drawn from the left edge, because it also represents the
-    // earlier entries that compaction has removed.
-    const isFirstPart = state === "compacted" && file === view.segments?.[0]?.file;
-    const left = isFirstPart ? layout.logLeft : Math.max(layout.logLeft, axis.x(firstIndex));
-    const right = axis.x(lastIndex + 1);
+    const [left, right] = edgesOf(layout, axis, view, segment);
     if (right < layout.logLeft) return;
 
     const width = Math.max(right - left, 6);
@@ -328,6 +324,24 @@ export class Stage {
   }
 }
 
+/** Returns where a segment begins and ends. Compacted segments share the snapshot's box. */
+function edgesOf(
+  layout: Layout,
+  axis: LogSpan,
+  view: NodeView,
+  { state, file, firstIndex, lastIndex }: SegmentPicture,
+): readonly [left: number, right: number] {
+  const { logLeft } = layout;
+  const [left, right] = [Math.max(logLeft, axis.x(firstIndex)), axis.x(lastIndex + 1)];
+  if (state !== "compacted") return [left, right];
+
+  const replaced = axis.x(firstPlaceOf(view)) - logLeft;
+  const scale = replaced > 0 ? snapshotWidthOf(layout, axis, view) / replaced : 1;
+  // The first one also stands for the earlier entries that compaction has removed.
+  const from = file === view.segments?.[0]?.file ? 0 : left - logLeft;
+  return [logLeft + from * scale, logLeft + (right - logLeft) * scale];
+}
+
 /** Writes a node's name into its circle, and further lines below it. */
 function writeInBadge(
   pen: Pen,
@@ -380,7 +394,13 @@ function labelsOf(segment: SegmentGroup, share: number): readonly string[] {
   const contents = contentsText(segment);
   const named = `${shortNames(file)}: ${contents}`;
   const whole = `${named}, ${state === "active" ? `${Math.round(100 * share)} % full` : word}`;
-  return [whole, named, contents, indexRangeText(firstIndex, lastIndex)];
+  return [
+    whole,
+    named,
+    contents,
+    indexRangeText(firstIndex, lastIndex),
+    `${indexText(firstIndex)}…`,
+  ];
 }
 
 function lingerOf({ isLive }: Scene): number {

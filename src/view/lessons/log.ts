@@ -302,6 +302,15 @@ function hasReplacedEnough(now: Moment, node: string): boolean {
   return replacedIndexOf(view) >= REPLACED_SHARE_MIN * (view.lastIndex ?? 0);
 }
 
+/** A log that is this many entries ahead of a stopped node's needs only time for the snapshot. */
+const AHEAD_ENTRIES_MIN = 60;
+
+function isFarAhead(now: Moment): boolean {
+  const isFarBehind = (node: string): boolean =>
+    (now.viewOf(node).lastIndex ?? 0) + AHEAD_ENTRIES_MIN <= now.commitIndex;
+  return now.stopped.some(isFarBehind);
+}
+
 export const SNAPSHOT: Lesson = {
   id: "snapshot",
   number: 18,
@@ -356,7 +365,7 @@ export const SNAPSHOT: Lesson = {
         "At first the leader keeps entries for the stopped node.",
       commands: [KEEP_LITTLE, "seq 3000000 | balsa append"],
       hint: "Leave the node down, and click Append once.",
-      solution: (now, begin) => (now.records > begin.records ? [] : append()),
+      solution: (now) => (isFarAhead(now) ? [] : append()),
       wrongTurn: (now) =>
         now.stopped.length > 0
           ? undefined

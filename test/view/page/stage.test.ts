@@ -142,6 +142,17 @@ describe("entries on their way to a follower", () => {
   });
 });
 
+describe("Do it for me, in the lesson on snapshots", () => {
+  it("appends again if the follower was killed only after it had the first records", async () => {
+    const learner = await Learner.begin("snapshot");
+    await learner.play([on("append"), 120, on("kill", "n1")]);
+
+    await learner.solveUntil();
+
+    expect(learner.run.isFinished).toBe(true);
+  });
+});
+
 describe("the lesson on snapshots, after three clicks", () => {
   let learner: Learner;
   beforeAll(async () => {

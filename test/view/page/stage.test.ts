@@ -81,7 +81,7 @@ function drawn({ history, run }: Learner, nowMs: number, width = 947) {
     getContext: () => context,
   };
 
-  const stage = new Stage(canvas as never);
+  const stage = new Stage(canvas);
   const { emphasis } = run.lesson;
   const scene = { history, nowMs, emphasis, isPlaying: false, isLive: false, selected: undefined };
   stage.draw(THEME, scene);

@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { statusText, pendingUpgradeText } from "../../src/cli/commands/status.ts";
 import { transferText } from "../../src/cli/output/numbers.ts";
@@ -52,6 +53,14 @@ describe("the status during an upgrade", () => {
 });
 
 describe("the table of nodes", () => {
+  it("has the columns that the first page of the tour explains", () => {
+    const [, header = ""] = statusText([node("n1", {})]).split("\n");
+    const page = readFileSync("docs/guide/start.md", "utf8");
+    const explained = page.slice(page.indexOf("| column |")).match(/(?<=^\| )[A-Z, ]+(?= \|)/gm);
+
+    expect(explained?.flatMap((names) => names.split(", "))).toEqual(header.trim().split(/ {2,}/));
+  });
+
   it("shows when the cluster version can be raised", () => {
     const headline = (changes: Partial<WireNodeStatus>) =>
       statusText([node("n1", changes), node("n2", {})]).split("\n")[0];

@@ -1,104 +1,84 @@
-import { spawn } from "node:child_process";
-import { createInterface } from "node:readline";
-import { text } from "node:stream/consumers";
-import { describe, expect, it, onTestFinished } from "vitest";
-import { notesOn } from "../../src/cli/settings/deleting-settings.ts";
+import { readFileSync } from "node:fs";
+import { describe, expect, it } from "vitest";
 import { assignment } from "../../src/cli/settings/settings-text.ts";
-import type { Client } from "../../src/index.ts";
-import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
-import { byTier } from "../support/seed.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { GuideFolder } from "./guide-folder.ts";
-import { adapted, blocksOf, COMPACTION } from "./pages.ts";
+import { blocksOf, COMPACTION } from "./pages.ts";
 
-const BLOCKS = blocksOf(COMPACTION).filter(({ language }) => language === "sh");
+const PAGE = readFileSync(COMPACTION, "utf8");
 
-/** These commands send their words to the test, and print its answer. */
-const ASKING_COMMANDS = `exec 3>&2
-balsa() { echo "$*" >&3; IFS= read -r answer; printf %b "$answer"; }
-sleep() { balsa sleep "$1"; }
-date() { balsa date; }
-`;
+/** These are the rows of the page's table, which begin with a strategy and a dirty ratio. */
+const ROWS = [...PAGE.matchAll(/^\| `([a-z-]+)`[^|]*\| ([\d.]+)[^|]*\| (.*?) \| (.*?) \|/gm)].map(
+  ([, strategy, ratio, rewritten, left]) => ({ strategy, ratio, shown: { rewritten, left } }),
+);
 
-/** Rounds the sizes of files, which vary with the elections that a segment holds. */
-function roughly(printed: string): string {
-  const rounded = (bytes: string): string => `${Math.floor(Number(bytes) / 1000)} kB`;
-  return printed.replaceAll(/\d+(?=\t[a-z]+$)/gm, rounded);
+const SETTINGS = [
+  "cleanup.policy=compact",
+  "segment.bytes=32KiB",
+  "segment.records=20",
+  "snapshot.max.record.bytes.between=1KiB",
+  "compaction.window.ms=20s",
+];
+const BATCHES = 50;
+const BATCH_EVERY_MS = 2000;
+const BUSY_KEYS = 10;
+
+/** A batch replaces the value of each busy key, and adds as many keys that never change. */
+function batchOf(number: number) {
+  const value = "x".repeat(200);
+  return Array.from({ length: BUSY_KEYS }, (_, at) => [
+    { key: `busy-${at}`, value },
+    { key: `new-${number}-${at}`, value },
+  ]).flat();
 }
 
-/** Does on a simulated cluster what one command of the page does, and returns its output. */
-async function answer(cluster: TestCluster, client: Client, command: string): Promise<string> {
-  const words = command.split(" ");
-  const name = /(?:--log|create|delete) (\S+)/.exec(command)?.[1] ?? "";
-  const settings = Object.fromEntries(words.filter((word) => word.includes("=")).map(assignment));
-  const log = () => client.log(name);
+/** Appends the page's records to a simulated node, and returns the two figures of a row. */
+async function measure(settings: readonly string[]) {
+  await using cluster = await createTestCluster(1, { seed: 1 });
+  const client = await cluster.connect();
+  const log = await client.logs.create("prices", Object.fromEntries(settings.map(assignment)));
 
-  if (command === "date") return `${Math.floor(cluster.wallMs / 1000)}`;
-  if (command.startsWith("log create")) {
-    const { admin } = await client.logs.create(name, settings);
-    const notes = notesOn(settings, await admin.settings()).map((note) => `balsa: ${note}\n`);
-    return `created the log ${name}\n${notes.join("")}`;
+  await using producer = log.producer();
+  for (let number = 0; number < BATCHES; number++) {
+    // Each batch has a fixed time, so that the windows do not depend on the speed of the node.
+    await cluster.sleep(BATCH_EVERY_MS - (cluster.wallMs % BATCH_EVERY_MS));
+    await producer.appendBatch(batchOf(number));
   }
-  if (command.startsWith("segments list")) {
-    const { segments } = await log().admin.segments();
-    const rows = segments.map((one) => [one.baseOffset, one.nextOffset, "-", one.bytes, one.state]);
-    return rows.map((row) => `${row.join("\t")}\n`).join("");
-  }
-  if (command.startsWith("tail")) {
-    const records = await cluster.read({ log: name });
-    return records.map(({ key, offset }) => `${String(key)}@${offset}\n`).join("");
-  }
+  await cluster.sleep(BATCH_EVERY_MS);
 
-  if (command.startsWith("sleep")) await cluster.sleep(1000 * Number(words[1]));
-  else if (command.startsWith("config set")) await log().admin.changeSettings(settings);
-  else if (command.startsWith("snapshot trigger")) await log().admin.triggerSnapshot();
-  else if (command.startsWith("log delete")) await client.logs.delete(name);
-  else if (command.startsWith("append")) {
-    const pairs = words.slice(words.indexOf(":") + 1).map((word) => word.split(":"));
-    await using producer = log().producer();
-    await producer.appendBatch(pairs.map(([key, value]) => ({ key, value })));
-  } else throw new Error(`the test does not know the command ${command}`);
-  return "";
+  const written = cluster.trace.join("\n").matchAll(/compaction\.finished.*?bytesWritten\D+(\d+)/g);
+  const bytes = [...written].reduce((sum, [, count]) => sum + Number(count), 0);
+  const keys = (await cluster.read({ log: "prices" })).map(({ key }) => key);
+  expect(new Set(keys).size).toBe(BUSY_KEYS * (BATCHES + 1));
+  return {
+    rewritten: `${(bytes / 1e6).toFixed(1)} MB`,
+    left: String(keys.length - new Set(keys).size),
+  };
 }
 
 describe("the guide to compaction", () => {
-  // Windows and ages depend on time, so a busy machine can check them only in simulated time.
-  it.each([
-    { commandMs: 50, typingSeconds: 1 },
-    { commandMs: 700, typingSeconds: 31 },
-  ])(
-    "shows its output if a command takes $commandMs ms, and the reader $typingSeconds s",
-    async ({ commandMs, typingSeconds }) => {
-      await using cluster = await createTestCluster(byTier(1, 3), {
-        seed: 1,
-        maxSimulatedMs: 600_000,
-      });
-      const client = await cluster.connect();
-      const script = BLOCKS.map((block) => block.text).join(`sleep ${typingSeconds}\n`);
-      const shell = spawn("bash", ["--norc", "-ec", ASKING_COMMANDS + script]);
-      onTestFinished(() => void shell.kill());
-      const printed = text(shell.stdout);
+  it("has a row for each strategy, and names the settings of the run", () => {
+    const strategies = new Set(ROWS.map(({ strategy }) => strategy));
 
-      for await (const command of createInterface(shell.stderr)) {
-        if (!/^(sleep|date)/.test(command)) await cluster.sleep(commandMs);
-        const output = await answer(cluster, client, command);
-        shell.stdin.write(`${output.replaceAll("\n", "\\n")}\n`);
-      }
+    expect(strategies).toEqual(new Set(["key", "merge", "tiered", "time-window"]));
+    for (const setting of SETTINGS) expect(PAGE).toContain(`\`${setting}\``);
+  });
 
-      const shown = BLOCKS.map(({ output = "" }) => output).join("");
-      expect(roughly(await printed)).toBe(roughly(shown));
-      expect((await client.logs.list()).map(({ name }) => name)).toEqual(["default"]);
-    },
-  );
+  it.each(ROWS)("shows the figures of $strategy with the dirty ratio $ratio", async (row) => {
+    const own = [`compaction.strategy=${row.strategy}`, `min.cleanable.dirty.ratio=${row.ratio}`];
 
-  it("shows the output of the real commands for the first way", async () => {
-    const blocks = BLOCKS.slice(0, 3);
-    const script = adapted(blocks.map((block) => block.text).join(""), {
-      "sleep 3": 'while balsa segments list --log "$name" 2>&1 | grep -q sealed; do sleep 1; done',
-    });
+    expect(await measure([...SETTINGS, ...own])).toEqual(row.shown);
+  });
+
+  it("shows which records stay, and that one replaced record costs a whole file", async () => {
+    const blocks = blocksOf(COMPACTION).filter(({ language }) => language === "sh");
     const folder = await GuideFolder.create({ oneNode: true });
+    await folder.run("balsa cluster up --detach");
 
-    const printed = await folder.run(`balsa cluster up --detach > started 2>&1\n${script}`);
+    const printed = await folder.run(blocks.map(({ text }) => text).join(""));
 
-    expect(roughly(printed)).toBe(roughly(blocks.map(({ output = "" }) => output).join("")));
+    expect(printed).toContain(blocks[0]?.output ?? "an output for the first block");
+    const [, bytes] = [...printed.matchAll(/bytesWritten=(\d+) recordsDropped=1$/gm)].at(-1) ?? [];
+    expect(Number(bytes)).toBeGreaterThan(100_000);
   });
 });

@@ -46,7 +46,9 @@ describe("the guide to faults", () => {
   it("keeps each record once through the faults that a reader causes by hand", async () => {
     const folder = await GuideFolder.create();
     // The test's folder is new already, and its Procfile has the free ports.
-    const byHand = adapted(script.slice(0, automatic), { "mkdir faults && cd faults\n": "" });
+    const byHand = adapted(script.slice(0, automatic), {
+      "balsa cluster down\nmkdir faults && cd faults\n": "",
+    });
     const printed = await typeAll(folder, byHand);
     expect(printed).toMatch(/^apple\nbanana\ncherry\n(?!cherry|damson)/m);
     expect(printed).toMatch(/^n\d .* running .*isolated/m);

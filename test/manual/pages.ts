@@ -27,7 +27,7 @@ export const REPLICATION = "docs/guide/replication.md";
 /** This page begins without a cluster, and shows the exact output of one shell. */
 export const ONE_PROCESS = "docs/guide/one-process.md";
 
-/** The output of this page depends on time, so its test follows it in simulated time. */
+/** The test of this page also measures its table, in simulated time. */
 export const COMPACTION = "docs/guide/compaction.md";
 
 export interface Block {

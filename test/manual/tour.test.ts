@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { dirname, relative } from "node:path";
 import { describe, expect, it } from "vitest";
+import { PAGES } from "./runnable.ts";
 
 const read = (path: string): string => readFileSync(`docs/${path}`, "utf8").trim();
 
@@ -9,8 +10,8 @@ const TOUR = [...read("README.md").matchAll(/^(\d+)\. \[(.*)\]\((.*)\)$/gm)].map
 );
 
 describe("the tour", () => {
-  it("has fourteen pages, with the numbers and titles of the index", () => {
-    expect(TOUR).toHaveLength(14);
+  it("has eight pages, with the numbers and titles of the index", () => {
+    expect(TOUR).toHaveLength(8);
 
     for (const [at, { title, text }] of TOUR.entries()) {
       expect(Number.parseInt(title, 10)).toBe(at + 1);
@@ -26,7 +27,25 @@ describe("the tour", () => {
     }
   });
 
-  it("has at most 15 000 words", () => {
-    expect(TOUR.flatMap(({ text }) => text.split(/\s+/)).length).toBeLessThanOrEqual(15_000);
+  it("ends with three ways on", () => {
+    const lastParagraph = TOUR.at(-1)?.text.split("\n\n").at(-1) ?? "";
+
+    expect(lastParagraph.match(/(?<=\]\().*?(?=\))/g)).toEqual([
+      "testing-with-processes.md",
+      "deploy.md",
+      "../internals/architecture.md",
+    ]);
+  });
+
+  it("has all the pages of the guide that have a number or a next page", () => {
+    const chained = PAGES.filter((page) => /^docs\/(guide|internals)\//.test(page)).filter((page) =>
+      /^(# \d+\. |Next: )/m.test(readFileSync(page, "utf8")),
+    );
+
+    expect(new Set(chained)).toEqual(new Set(TOUR.map(({ path }) => `docs/${path}`)));
+  });
+
+  it("has at most 7500 words", () => {
+    expect(TOUR.flatMap(({ text }) => text.split(/\s+/)).length).toBeLessThanOrEqual(7500);
   });
 });

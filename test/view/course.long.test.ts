@@ -162,6 +162,8 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     expect(await valueWhenThere(page, drawn)).not.toContain("I lead term 1");
     await student.click("All controls");
     await see("I lead term 1");
+    // The next test goes on in this lesson, with the lesson's own buttons.
+    await student.click("All controls");
   });
 
   it("steps through a lookup by time with one player, and reads labelled numbers", async () => {

@@ -11,7 +11,14 @@ import {
   serveFolder,
   valueWhenThere,
 } from "./support/chromium.ts";
-import { cutOffTexts, hiddenLabels, showNodes } from "./support/crowded-stage.ts";
+import {
+  cutOffTexts,
+  hiddenLabels,
+  showAsLive,
+  showNodes,
+  untilDrawn,
+} from "./support/crowded-stage.ts";
+import { layoutFaults } from "./support/layout-faults.ts";
 import { clickInTenTabs } from "./support/many-tabs.ts";
 import { manageQueue } from "./support/manage-queue.ts";
 import { clickAtRandom } from "./support/random-clicks.ts";
@@ -104,6 +111,58 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.getByLabel("Speed").selectOption("1");
     await until(`/^n[13] leads term 2/.test(document.querySelector("header p").textContent)`);
     expect(page.url()).toContain("do=4001.kill.n2");
+  });
+
+  it("opens the menu of panels, closes it and chooses a panel, all by keyboard", async () => {
+    await show("#seed=1&entry=n2&panel=settings&at=4000", 4000);
+    const menu = page.getByRole("group", { name: "Panels" });
+    await page.getByRole("button", { name: "Panels" }).press("Enter");
+    expect(await menu.getByRole("button").count()).toBe(7);
+
+    await page.keyboard.press("Escape");
+    await menu.waitFor({ state: "hidden" });
+    await page.getByRole("region", { name: "Settings on n2" }).waitFor();
+
+    for (const key of ["Space", "Tab", "Tab", "Enter"]) await page.keyboard.press(key);
+    await page.getByRole("region", { name: "Segments on n2" }).waitFor();
+    expect(await menu.isVisible()).toBe(false);
+    expect(await page.locator(":focus").innerText()).toMatch(/^Panels/);
+
+    await page.keyboard.press("Escape");
+    await student.details.waitFor({ state: "detached" });
+  });
+
+  it.each([
+    ["phone", 390, 844],
+    ["projector", 1024, 768],
+    ["laptop", 1366, 768],
+  ])("breaks no word and lets nothing overlap on a %s", async (_, width, height) => {
+    await page.setViewportSize({ width, height });
+    await show("#seed=1&at=100", 100);
+
+    await showNodes(page, 5, "frankfurt_rack12_node");
+    await showAsLive(page, "payments_of_european_customers", "A promise is broken: see entry 14.");
+    expect(await layoutFaults(page)).toEqual([]);
+    expect([...(await hiddenLabels(page)), ...(await cutOffTexts(page))]).toEqual([]);
+
+    await student.choosePanel("Recovery");
+    await student.details.waitFor();
+    await untilDrawn(page);
+    expect(await layoutFaults(page)).toEqual([]);
+  });
+
+  it("shows three whole nodes on a projector, below the note about the demo log", async () => {
+    await page.setViewportSize({ width: 1024, height: 768 });
+    await show("#seed=1&at=100", 100);
+
+    await showNodes(page, 3, "n");
+    await showAsLive(page, "snapshot-demo");
+
+    const hiddenPx = `{
+      const { scrollHeight, clientHeight } = document.querySelector("#stage");
+      scrollHeight - clientHeight;
+    }`;
+    expect(await valueOf(hiddenPx)).toBe(0);
   });
 
   it("shows the whole past when the user acts before it is computed", async () => {
@@ -296,7 +355,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await zoomInOnKill(page);
     await until(`globalThis.viewer?.history.at("n1", viewer.nowMs)?.highWatermark === 20000`);
     await until(`stage.spots.some(({ text }) => /It has \\d+ records, at the offsets/.test(text))`);
-    await student.click("Records");
+    await student.choosePanel("Records");
     await student.click("Last");
     await student.click("@19999");
     await student.click(/^Look at entry/);
@@ -311,13 +370,13 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.getByRole("option", { name: /^orders: n\d leads$/ }).waitFor({ state: "attached" });
     await page.locator(".log-choice select").selectOption("orders");
     await until(`viewer.history.at("n1", viewer.nowMs)?.highWatermark === 2`);
-    await student.click("Records");
+    await student.choosePanel("Records");
     await student.details.getByRole("button", { name: "@1", exact: true }).click();
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     // The lag of a group counts the records of its source.
     await run("group seek billing --log orders --source default --to 19990");
-    await student.click("Groups");
+    await student.choosePanel("Groups");
     await page.getByRole("row", { name: /^billing default @19990 11\b/ }).waitFor();
     await run("append another");
     await page.getByRole("row", { name: /^billing default @19990 12\b/ }).waitFor();

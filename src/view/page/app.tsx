@@ -12,13 +12,12 @@ import { LessonButtons, LessonPanel, SkipToLesson } from "./lesson-panel.tsx";
 import { LogChoice } from "./log-choice.tsx";
 import { MessageNote } from "./message-marks.tsx";
 import { Part, shortNames, withCode } from "./panel.tsx";
+import { PanelMenu } from "./panel-menu.tsx";
 import { termCssColour } from "./pen.ts";
 import { ProgramRows } from "./program-rows.tsx";
-import { TOOLS } from "./selection.ts";
 import { SnapshotButton, SnapshotMessage } from "./snapshot-button.tsx";
 import type { Stage } from "./stage.ts";
 import { windowText } from "./stream-drawing.ts";
-import { TOOL_VIEWS } from "./tools.tsx";
 import { SPEEDS, type Viewer } from "./viewer.ts";
 import { ViewChoice, WideView, wideViewOf } from "./wide-views.tsx";
 
@@ -146,14 +145,8 @@ function LaneHead({ viewer, lane, left, isTitleCovered }: LaneProps) {
 
 /** The buttons that open the tables and forms, and those that act on the whole cluster. */
 function Toolbar({ viewer }: { readonly viewer: Viewer }) {
-  const { head, history, nowMs, selected } = viewer;
+  const { head, history, nowMs } = viewer;
   if (head?.isForeign === true) return null;
-
-  const { running, known } = new Moment(history, nowMs);
-  const node = selected && "node" in selected ? selected.node : (running[0] ?? known[0]);
-  const tools = TOOLS.filter(
-    (kind) => (viewer.hasDataFor(kind) && viewer.offers(kind)) || selected?.kind === kind,
-  );
 
   const action = (verb: "append" | "add" | "reconnect", label: string, title: string) =>
     viewer.can(verb) &&
@@ -171,19 +164,7 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
       {history.cutLinksAt(nowMs).size > 0 &&
         action("reconnect", "Reconnect all", "All links work again (M)")}
       <span class="gap" />
-      {tools.map((kind) => (
-        <button
-          type="button"
-          key={kind}
-          disabled={node === undefined}
-          aria-pressed={selected?.kind === kind}
-          onClick={() =>
-            viewer.select(selected?.kind === kind ? undefined : { kind, node: node ?? "" })
-          }
-        >
-          {TOOL_VIEWS[kind].title}
-        </button>
-      ))}
+      <PanelMenu viewer={viewer} />
       {viewer.lesson !== undefined && <LessonButtons viewer={viewer} />}
     </nav>
   );
@@ -208,29 +189,31 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
       </nav>
       <ViewChoice viewer={viewer} />
       <LogChoice viewer={viewer} />
-      <p role="status">{headline}</p>
-      <span class="title">{head?.title}</span>
-      {!(head?.isLive ?? false) && head?.disk === undefined && (
-        <CopyButton
-          label="Copy link"
-          title="The link shows exactly this moment"
-          text={() => viewer.linkTo(viewer.nowMs)}
-        />
-      )}
-      <button
-        type="button"
-        aria-label="Light or dark"
-        title="Light or dark"
-        onClick={() => {
-          state.isDark = !state.isDark;
-          viewer.isDirty = true;
-        }}
-      >
-        <Icon name="theme" />
-      </button>
-      <button type="button" aria-label="Help" title="Keys (?)" onClick={showHelp}>
-        ?
-      </button>
+      <div class="status">
+        <p role="status">{headline}</p>
+        <span class="title">{head?.title}</span>
+        {!(head?.isLive ?? false) && head?.disk === undefined && (
+          <CopyButton
+            label="Copy link"
+            title="The link shows exactly this moment"
+            text={() => viewer.linkTo(viewer.nowMs)}
+          />
+        )}
+        <button
+          type="button"
+          aria-label="Light or dark"
+          title="Light or dark"
+          onClick={() => {
+            state.isDark = !state.isDark;
+            viewer.isDirty = true;
+          }}
+        >
+          <Icon name="theme" />
+        </button>
+        <button type="button" aria-label="Help" title="Keys (?)" onClick={showHelp}>
+          ?
+        </button>
+      </div>
     </header>
   );
 }

@@ -194,6 +194,8 @@ addEventListener("keydown", (event) => {
   const presses =
     event.key === " " && target instanceof Element && target.matches("button, summary");
   if (isTyping || presses || ctrlKey || metaKey || altKey) return;
+  // An open menu takes the keys, so that Escape closes it.
+  if (document.querySelector(":popover-open") !== null) return;
   // The keys act on the picture, and must not kill a node that is out of sight.
   if (wideViewOf(viewer) !== undefined) return;
   const node = stage.lanes[Number(event.key) - 1]?.node;

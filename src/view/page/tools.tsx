@@ -29,7 +29,7 @@ interface ToolView {
   readonly Body: ComponentType<ToolProps>;
 }
 
-/** The panels that the buttons above the nodes open. */
+/** The panels that the menu above the nodes opens. */
 export const TOOL_VIEWS: Readonly<Record<Tool, ToolView>> = {
   records: { title: "Records", source: "src/runtime/replica/reads/log-reader.ts", Body: Records },
   segments: {

@@ -35,11 +35,40 @@ export async function showNodes(page: Page, count: number, prefix: string): Prom
   const text = [head, ...records].map((line) => JSON.stringify(line)).join("\n");
   await page.evaluate(`viewer.openFile(${JSON.stringify(text)});
     viewer.head.verbs = ["time-out", "kill", "power-loss", "pause", "isolate"]`);
-  // The stage grows with the number of lanes, and is drawn again after that.
-  await valueWhenThere(
+  await valueWhenThere(page, `!viewer.isDirty && stage.lanes.length === ${count}`);
+  await untilDrawn(page);
+}
+
+/** Gives the shown nodes the menus of a running cluster, a note of three lines, and a banner. */
+export async function showAsLive(page: Page, log: string, banner?: string): Promise<void> {
+  const note =
+    `The log ${log} has many values for each of a few keys. Click Snapshot: its segments go, ` +
+    "and only the newest value of each key stays.\nAfterwards, you can delete the log.";
+  const state = {
+    shown: { source: "live", log },
+    snapshotNote: { text: note },
+    banner: banner && { text: banner, isBroken: true },
+    isDirty: true,
+  };
+
+  await page.evaluate(`Object.defineProperty(viewer, "hasServer", { value: true });
+    Object.assign(viewer.head, { isLive: true, title: "running nodes" });
+    viewer.head.verbs = ["append", "kill", "pause", "isolate"];
+    void Object.assign(viewer, ${JSON.stringify(state)})`);
+  await page.locator(".log-choice").waitFor();
+  await untilDrawn(page);
+}
+
+/** Waits until the stage is drawn at its present size, which changes with what is around it. */
+export function untilDrawn(page: Page): Promise<void> {
+  return valueWhenThere(
     page,
-    `!viewer.isDirty && stage.lanes.length === ${count} && Math.abs(
-      stage.layout.laneHeight * ${count} - document.querySelector("#lanes").clientHeight) < 1`,
+    `{
+      const { clientWidth, clientHeight } = document.querySelector("#lanes");
+      const { logRight, laneHeight } = stage.layout;
+      !viewer.isDirty && logRight < clientWidth &&
+        Math.abs(laneHeight * stage.lanes.length - clientHeight) < 1;
+    }`,
   );
 }
 

@@ -18,6 +18,12 @@ export class Student {
     await this.page.getByRole("button", { name, exact: true }).first().click({ clickCount });
   }
 
+  /** Opens a panel, such as Records, from the menu. */
+  async choosePanel(title: string): Promise<void> {
+    await this.click("Panels");
+    await this.click(title);
+  }
+
   /** Clicks the button of a node, such as `Kill: n2`. `who` is a name, or words of its title. */
   async on(who: string, label: string): Promise<string> {
     const title = await this.page.locator(".lane-head b", { hasText: who }).first().innerText();

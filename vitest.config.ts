@@ -17,7 +17,7 @@ const SIMULATED = [
   "test/kafka/!(port).long.test.ts",
   "test/service/{key-tail,sleeping-tails,unconfirmed}.long.test.ts",
   "test/testing/{buggy-programs,caught-up,failpoints,writing-calls}.long.test.ts",
-  "test/view/{drawings,lessons,why,wrong-turns}.long.test.ts",
+  "test/view/{drawings,lesson-pictures,lessons,why,wrong-turns}.long.test.ts",
 ];
 /** These compute too, but they take a program that is silent for long to be hung. */
 const GRADED = longTestsIn("labs,mutants");

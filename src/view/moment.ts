@@ -151,12 +151,36 @@ export class Moment {
   /** Whether all members run and have the committed entries. */
   get isLevel(): boolean {
     const enough = this.commitIndex - COMMITS_BEHIND_MAX;
-    const members = this.nodes.filter((node) => this.membershipOf(node) !== undefined);
     return (
       this.readyLeader !== undefined &&
-      members.every((node) => this.running.includes(node)) &&
-      members.every((node) => (this.viewOf(node).commitIndex ?? 0) >= enough)
+      this.#memberViews.every(
+        ({ process, commitIndex = 0 }) => process === "up" && commitIndex >= enough,
+      )
     );
+  }
+
+  /** Whether the nodes are level, and each shows as committed what was so at `begin`. */
+  hasCaughtUp(begin: Moment): boolean {
+    return (
+      this.isLevel &&
+      this.#memberViews.every(
+        ({ commitIndex = 0, durableIndex = 0 }) =>
+          Math.min(commitIndex, durableIndex) >= begin.commitIndex,
+      )
+    );
+  }
+
+  /** Whether the nodes have caught up, and none lacks an entry. Under load that may never be so. */
+  hasEqualLogs(begin: Moment): boolean {
+    const ends = this.#memberViews.map(
+      ({ lastIndex, terms }) => `${lastIndex} ${terms?.at(-1)?.[1]}`,
+    );
+    return new Set(ends).size === 1 && this.hasCaughtUp(begin);
+  }
+
+  get #memberViews(): readonly NodeView[] {
+    const members = this.nodes.filter((node) => this.membershipOf(node) !== undefined);
+    return members.map((node) => this.viewOf(node));
   }
 
   /** Whether `node` led when it was last seen running. */

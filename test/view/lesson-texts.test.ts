@@ -43,6 +43,19 @@ describe("lessons", () => {
     }
   });
 
+  it.each([
+    ["entry", /majority|two nodes/],
+    ["kill", /majority|has it|stay/],
+    ["majority", /no majority|commits/],
+    ["partition", /cannot commit|majority/],
+    ["pause", /\bterms?\b/i],
+    ["reader", /knows to be committed|behind/],
+    ["compaction", /newest|replaces/],
+  ])("do not give away the answer of %s before its question", (id, answer) => {
+    const { title, text } = COURSE.find((lesson) => lesson.id === id) ?? expect.unreachable();
+    expect(`${title} ${text}`).not.toMatch(answer);
+  });
+
   it("say batch only of the records of one entry", () => {
     const withBatches = COURSE.filter((lesson) => /batch/i.test(JSON.stringify(lesson)));
     expect(withBatches.map(({ id }) => id)).toEqual(["entry", "lookup", "recovery"]);

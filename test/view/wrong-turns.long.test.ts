@@ -62,14 +62,14 @@ const EXPLORING: readonly Way[] = [
  * misread: raise `LESSON_EDITION` if that edition is released, and make these links again.
  */
 const HANDED_IN = [
-  "#lesson=kill&edition=3&seed=1&do=4905.kill.n2,5077.start.n2&at=5160",
-  "#lesson=figure8&edition=3&seed=1&variant=figure8" +
-    "&do=3005.isolate.n2,3876.kill.n3,3932.reconnect,5176.kill.n2,5176.start.n3&at=7008",
-  "#lesson=snapshot&edition=3&seed=2&variant=quiet&do=2807.kill.n1," +
+  "#lesson=kill&edition=4&seed=1&do=4905.kill.n2,5075.start.n2&at=5283",
+  "#lesson=figure8&edition=4&seed=1&variant=figure8" +
+    "&do=3005.isolate.n2,3876.kill.n3,3932.reconnect,5270.kill.n2,5270.start.n3&at=7140",
+  "#lesson=snapshot&edition=4&seed=2&variant=quiet&do=2807.kill.n1," +
     [2847, 3248, 3553, 3947, 4307, 4707, 5048, 5448, 5807, 6207, 6548, 6948, 7289, 7707]
       .map((atMs) => `${atMs}.append,`)
       .join("") +
-    "7832.start.n1&at=8236",
+    "7832.start.n1&at=8800",
 ];
 
 describe("a lesson", () => {

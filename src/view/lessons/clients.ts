@@ -22,9 +22,8 @@ export const READER: Lesson = {
   title: "What a reader may see",
   minutes: 3,
   text:
-    "Another program reads the log, record after record. It asks n3, which is not the leader, " +
-    "for whatever n3 knows to be committed: a local read. So nothing that it has seen can be " +
-    "replaced later, but it may be behind.",
+    "Another program reads the log, record after record. It asks n3, which is not the leader. " +
+    "n3 answers from its own copy of the log, and asks no other node. That is a local read.",
   watchFor: ["A small triangle below the log of n3 is the reader. It shows how far it has read."],
   question: {
     text: "n3 is cut off from the others. What does its local reader get?",
@@ -144,7 +143,7 @@ export const EXACTLY_ONCE: Lesson = {
       hint: "Click Start in the row of the node that is down.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: () => (now) => now.isLevel,
+      watch: (begin) => (now) => now.hasEqualLogs(begin),
     },
   ],
   scenario: { seed: 8, nodes: 3, actions: [], variant: "retry" },

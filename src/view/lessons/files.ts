@@ -148,7 +148,7 @@ export const RECOVERY: Lesson = {
       hint: "In Recovery, click Start.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: (begin) => (now) => hasUsed(begin, now, "truncate", ".log") && now.isLevel,
+      watch: (begin) => (now) => hasUsed(begin, now, "truncate", ".log") && now.hasEqualLogs(begin),
     },
     {
       text: "Delete the index of a sealed segment. The node is killed for that.",

@@ -18,6 +18,16 @@ function hasSuccessor(now: Moment, nodes: readonly string[]): boolean {
   return nodes.every((node) => now.termOf(readyLeader) > now.termOf(node));
 }
 
+/** Whether a leader accepts appends, and has heard from each node that follows it. */
+function isLeaderSettled(now: Moment): boolean {
+  const { readyLeader } = now;
+  if (readyLeader === undefined) return false;
+  const { peers = [] } = now.viewOf(readyLeader);
+  return peers.every(
+    ({ node, matchIndex }) => matchIndex > 0 || now.viewOf(node).leaderId !== readyLeader,
+  );
+}
+
 export const WHO_LEADS: Lesson = {
   id: "leader",
   number: 1,
@@ -56,7 +66,7 @@ export const WHO_LEADS: Lesson = {
     {
       text: "Wait until one node leads.",
       hint: "Click Continue if time stands still. Watch whose ring runs out first.",
-      watch: () => (now) => now.leader !== undefined,
+      watch: () => (now) => isLeaderSettled(now),
     },
     {
       text: "Wait until the leader has five tall, filled boxes: five records are committed.",
@@ -81,8 +91,9 @@ export const KILL_THE_LEADER: Lesson = {
   title: "Kill the leader",
   minutes: 4,
   text:
-    "The leader is a program like any other, and programs end. Everything that was committed is " +
-    "on the disks of a majority. So at least one of the other nodes has it, and can continue.",
+    "The leader is a program like any other, and programs end: they crash, or somebody stops " +
+    "them. Here a client has been appending for a while, and the filled boxes are committed. " +
+    "You will end the leader without warning, in the middle of its work.",
   watchFor: ["Does any filled box disappear?", "The new leader's circle shows a higher term."],
   question: {
     text: "You kill the leader. What happens to the records that were committed?",
@@ -135,7 +146,7 @@ export const KILL_THE_LEADER: Lesson = {
       hint: "Click Start in the row of the node that is down.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: () => (now) => now.isLevel,
+      watch: (begin) => (now) => now.hasCaughtUp(begin),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [] },
@@ -157,9 +168,9 @@ export const TWO_OF_THREE: Lesson = {
   title: "Two of three",
   minutes: 4,
   text:
-    "The leader commits a new entry when a majority has it: two nodes of three. A single node " +
-    "is no majority, however healthy it is. It cannot know whether the others are dead, or " +
-    "work on without it.",
+    "The cluster went on when one node was dead. Now two will be. The last one is the leader. " +
+    "It is healthy, its disk works, and a client still sends it records. But it cannot know " +
+    "whether the others are dead, or only out of its reach.",
   watchFor: [
     "New entries of the leader stay faint: they are on its disk, but not committed.",
     "The line at the top of the page says whether anything can be appended.",
@@ -198,7 +209,7 @@ export const TWO_OF_THREE: Lesson = {
         !now.stopped.some((node) => now.ledBefore(node)),
     },
     {
-      text: "Wait for a second. Nothing is committed any more, so an append fails.",
+      text: "Wait for a second. Nothing is committed any more, so no append is confirmed.",
       commands: ["balsa append --timeout 2s hello"],
       hint: "Leave both nodes down. Click Continue if time stands still.",
       wrongTurn: (now) =>
@@ -236,7 +247,7 @@ export const UNHEARD_LEADER: Lesson = {
   minutes: 5,
   text:
     "Now the leader lives, but the network between it and the others fails. The leader does not " +
-    "know that yet. It still accepts records, but it cannot commit them. Meanwhile the others " +
+    "know that yet. A client still sends it records. Meanwhile the others " +
     "elect a new leader. For a moment two nodes may believe that they lead.",
   watchFor: [
     "The old leader's new entries stay faint: they are on one disk only.",
@@ -289,7 +300,7 @@ export const UNHEARD_LEADER: Lesson = {
       solution: reconnect,
       needsAllNodes: true,
       watch: (begin) => (now) =>
-        now.happened("log.truncated", begin, begin.strandedLeader) && now.isLevel,
+        now.happened("log.truncated", begin, begin.strandedLeader) && now.hasCaughtUp(begin),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
@@ -309,8 +320,8 @@ export const SLOW_IS_NOT_DEAD: Lesson = {
   minutes: 4,
   text:
     "A program can stop for a while and then go on: a busy machine, a laptop that slept. To " +
-    "the others it looks dead. When it goes on, it may still believe that it leads. Terms " +
-    "protect the log from it.",
+    "the others it looks dead. When it goes on, it may still believe that it leads, and " +
+    "send entries to the others.",
   watchFor: [
     "The rings of the two followers run out when they hear nothing from the leader.",
     "Every message carries a term. A node that sees a higher term than its own gives up leading.",
@@ -394,7 +405,7 @@ export const SPLIT_VOTE: Lesson = {
     "for votes. Each node has one vote in each term: for the first that asks, if its log is up " +
     "to date.",
   watchFor: [
-    "Votes travel between the circles: ✓ is yes, and × is no.",
+    "Requests for votes travel between the circles, and each gets a yes or a no.",
     "Count the votes of the two candidates, drawn with a dashed circle. Each also votes for " +
       "itself.",
   ],

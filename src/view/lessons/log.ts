@@ -16,8 +16,8 @@ export const WAY_OF_AN_ENTRY: Lesson = {
   text:
     "A client is a program that uses the log. It sends its records to the leader. The leader " +
     "writes them into its log as entries, and sends the entries to the other nodes, the " +
-    "followers. Each of them writes them to its own disk, and answers. An entry is committed " +
-    "once the leader that created it has it on a majority of the disks.",
+    "followers. Each of them writes them to its own disk, and answers. At some point an entry " +
+    "is committed: it is safe, and the client is told so.",
   watchFor: [
     "A new box is dashed when the node has received it, faint when it is on the node's disk, " +
       "and filled when the node knows that it is committed.",
@@ -119,7 +119,7 @@ export const POWER_CUT: Lesson = {
       hint: "Click Start in each row.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: (begin) => (now) => now.isLevel && now.commitIndex >= begin.commitIndex,
+      watch: (begin) => (now) => now.hasCaughtUp(begin),
     },
   ],
   scenario: { seed: 6, nodes: 3, actions: [] },
@@ -145,7 +145,7 @@ export const SEGMENTS: Lesson = {
     "segments. The last one is active, and grows. When it is full and committed, it is " +
     "sealed: it never changes again.",
   watchFor: [
-    "A closed frame around entries is a sealed segment. The thin bar " +
+    "A closed outline around entries is a sealed segment. The thin bar " +
       "shows how full the last one is.",
     "Click on a sealed segment on two nodes, and compare the sha256 in their footers.",
   ],
@@ -384,7 +384,8 @@ export const SNAPSHOT: Lesson = {
       hint: "Click Start in its row.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: (begin) => (now) => now.happened("snapshot.installed", begin) && now.isLevel,
+      watch: (begin) => (now) =>
+        now.happened("snapshot.installed", begin) && now.hasCaughtUp(begin),
     },
   ],
   scenario: { seed: 2, nodes: 3, actions: [], variant: "burst" },
@@ -408,16 +409,16 @@ function haveCompacted(begin: Moment, now: Moment): boolean {
 export const COMPACTION: Lesson = {
   id: "compaction",
   number: 19,
-  title: "Only the newest of each key",
+  title: "Many records, few keys",
   minutes: 5,
   text:
-    "Here each record has a key: the customer whose order it is. A newer record of a customer " +
-    "replaces the older one. So the log need not keep all of them. To compact means to write old " +
-    "segments again, with only the newest record of each key.",
+    "Here each record has a key: the customer whose order it is. A program reads the log " +
+    "to learn how things stand for every customer. Retention would make room by deleting whole " +
+    "segments. Compaction is another way: it writes old segments again, so that they are smaller.",
   watchFor: [
     "In the sandbox, Compaction draws a row for each key. Only the last record of a row stays.",
     "Each record that stays keeps its offset, so the new file has gaps in its offsets.",
-    "Close the drawing to see the nodes. The compacted segment is the frame around the snapshot.",
+    "Close the drawing to see the nodes. The compacted segment is the outline around the snapshot.",
   ],
   question: {
     text:

@@ -62,13 +62,15 @@ export const LOG_MATCHING: Lesson = {
     {
       text:
         "Isolate the leader. Wait until a new one has committed " +
-        "other entries at those indexes.",
+        "other entries where the old one has faint ones.",
       hint: "Click Isolate in the row of the filled circle, and leave it cut off.",
       solution: isolateLeader,
       watch: () => (now) => {
         const { strandedLeader: old, readyLeader: leader } = now;
         if (old === undefined || leader === undefined) return false;
-        return now.termOf(leader) > now.termOf(old);
+        // The new leader's first entry has no records, so the step waits for a second one.
+        const beforeLast = (now.viewOf(leader).commitIndex ?? 0) - 1;
+        return (now.termAt(leader, beforeLast) ?? 0) > now.termOf(old);
       },
     },
     {
@@ -103,7 +105,7 @@ export const LOG_MATCHING: Lesson = {
       hint: "Click Start in the row of the node that is down.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: () => (now) => now.isLevel,
+      watch: (begin) => (now) => now.hasEqualLogs(begin),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
@@ -131,6 +133,13 @@ function oldEntryOnMajority(now: Moment): { index: number; term: number } | unde
     if (term < rivalTerm && now.isMajority(having)) return { index, term };
   }
   return undefined;
+}
+
+/** Whether the leader knows that a follower has all its entries of earlier terms. */
+function knowsOfOldCopies(now: Moment): boolean {
+  const { terms = [], peers = [] } = now.viewOf(now.leader ?? "");
+  const [firstOwnIndex = Infinity] = terms.at(-1) ?? [];
+  return peers.some(({ matchIndex }) => matchIndex >= firstOwnIndex - 1);
 }
 
 /** Whether a node that is down has synced an entry of its own term as the leader. */
@@ -212,7 +221,7 @@ export const FIGURE_8: Lesson = {
       text:
         "Reconnect the first leader. It wins again, and copies its " +
         "old entries. Two of three have " +
-        "them, and they stay faint.",
+        "them, the leader knows it, and they stay faint.",
       hint: "Click Reconnect, and leave the second leader down.",
       solution: reconnect,
       wrongTurn: (now) =>
@@ -220,7 +229,7 @@ export const FIGURE_8: Lesson = {
           ? undefined
           : "The second leader was started too early. It had to stay down until the first one " +
             "has copied its old entries.",
-      watch: () => (now) => oldEntryOnMajority(now) !== undefined,
+      watch: () => (now) => oldEntryOnMajority(now) !== undefined && knowsOfOldCopies(now),
     },
     {
       text: "Kill the leader, then start the second one. It wins, and replaces those entries.",

@@ -99,6 +99,27 @@ export class Learner {
     }
   }
 
+  /**
+   * Clicks "Do it for me" or Continue while time stands still, and returns the time at which the
+   * page stops again.
+   */
+  async playToStop(): Promise<number> {
+    const { run, sandbox, history } = this;
+    const beganMs = sandbox.nowMs;
+    let clickedMs = -Infinity;
+    for (let nowMs = beganMs; nowMs < beganMs + STEP_MS_MAX; nowMs++) {
+      await sandbox.runTo(nowMs);
+      history.add({ kind: "time", timeMs: nowMs });
+      if (run.judgeStep(nowMs)) return nowMs;
+      if (nowMs < clickedMs + APPEND_AGAIN_MS) continue;
+
+      const actions = run.solutionAt(nowMs);
+      this.do(nowMs === beganMs ? actions : actions.filter(({ verb }) => verb === "append"));
+      clickedMs = nowMs + 1;
+    }
+    throw new Error(`step ${run.stepsDone + 1} stays open: ${this.address}`);
+  }
+
   /** Solves steps until `steps` are done, or the lesson shows a wrong turn. */
   async solveUntil(steps = this.run.lesson.steps.length): Promise<void> {
     while (this.run.stepsDone < steps && this.run.wrongTurn === undefined) await this.solve();

@@ -91,10 +91,7 @@ function whyEntry(moment: Contacts, node: string, index: number): Answer {
     );
   }
   if (index <= (view.commitIndex ?? 0)) {
-    return answer(
-      "It is committed, so every future leader will have it.",
-      [synced],
-    );
+    return answer("It is committed, so every future leader will have it.", [synced]);
   }
 
   const { reason, facts } = whyPending(moment, { node, index, term, having, synced, rival });

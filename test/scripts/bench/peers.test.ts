@@ -50,6 +50,7 @@ describe("other systems beside Balsa", () => {
         "quiet-log",
         "delivery",
         "linearizable-get",
+        "read-one",
         "read-process-append",
         "empty-jobs",
         "job-delivery",

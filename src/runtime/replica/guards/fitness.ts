@@ -177,7 +177,8 @@ export class Fitness implements FitnessApi {
     const { leader, state, unrepaired, validation } = this.#context;
     const { compactedKeys, fileRepair, keyIndex, reader } = this.#parts;
     // An index cannot read the log before this node has heard from a leader. That is not a fault.
-    const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn && reader.isReadable);
+    const awaitsLeader = !reader.isReadable && leader.leaderId === undefined;
+    const index = [keyIndex, compactedKeys].find(({ isOn }) => isOn && !awaitsLeader);
     const isCorrupt = (unrepaired.status() ?? fileRepair.awaited) !== undefined;
     const graceChecks = leader.role === "leader" ? LOST_SEGMENT_GRACE_CHECKS : 0;
 

@@ -14,6 +14,7 @@ describe("A node that starts before the others", () => {
     await simulation.runFor(40_000);
     for (const host of others) simulation.start(host);
     await cluster.append("k", "v");
+    await simulation.runFor(15_000);
 
     expect(simulation.trace.filter(({ event }) => /^replica\.(un)?fit$/.test(event))).toEqual([]);
   });

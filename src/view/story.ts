@@ -60,7 +60,6 @@ const TEXTS: Readonly<Record<string, (facts: Facts) => string>> = {
   "world.paused": () => "is paused",
   "world.resumed": () => "goes on, and receives everything late",
   "world.isolated": () => "is cut off from the others",
-  "world.link cut": ({ to }) => `reaches ${String(to)} no more; the way back still works`,
   "world.disk slow": ({ delayMs }) =>
     `has a slow disk: each write and sync takes ${String(delayMs)} ms`,
   "world.disk fast": () => "has a fast disk again",
@@ -249,12 +248,12 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
   /** The item with the latest thing that was done to each node, such as a kill or a start. */
   const actions = new Map<string | undefined, StoryItem>();
 
-  const tell = (item: StoryItem, node: string | undefined, isAction: boolean): StoryItem => {
+  const tell = (item: StoryItem, node: string | undefined): StoryItem => {
     const key = `${item.tone}${item.text}`;
     const known = latest.get(key);
     const isTogether = known !== undefined && item.timeMs - known.timeMs < TOGETHER_MS;
-    // An action that joined an earlier item would stand before the action that it undoes.
-    const sinceMs = isAction ? (actions.get(node)?.timeMs ?? -Infinity) : -Infinity;
+    // An event that joined an earlier item would stand before the action that it follows.
+    const sinceMs = actions.get(node)?.timeMs ?? -Infinity;
     if (isTogether && node !== undefined && known.timeMs >= sinceMs) {
       if (known.nodes.every((other) => other.node !== node)) {
         known.nodes.push({ node, timeMs: item.timeMs });
@@ -279,7 +278,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
       continue;
     }
 
-    const text = preVotes.shorten(event, textOf(event, ledTerms.get(node)));
+    const text = preVotes.shorten(event, textOf(history, event, ledTerms.get(node)));
     const isTurn = event.event === "election.won";
     if (isTurn) ledTerms.set(node, event.term);
     if (event.event === "leader.steppedDown") ledTerms.delete(node);
@@ -294,7 +293,7 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     const term = isTurn ? event.term : undefined;
     const isAction = event.event.startsWith("world.");
     const effect = event.facts["isEffect"] === true && { isEffect: true };
-    const item = tell({ timeMs, nodes: [], text, tone, term, ...effect }, node, isAction);
+    const item = tell({ timeMs, nodes: [], text, tone, term, ...effect }, node);
     if (isAction) actions.set(node, item);
   }
 
@@ -317,7 +316,13 @@ function isOutdatedSnapshot(history: SceneHistory, record: EventRecord): boolean
   return Number(facts["upTo"]) < replacedIndexOf(history.at(node, timeMs) ?? {});
 }
 
-function textOf({ event, term, facts, node }: EventRecord, ledTerm: number | undefined): string {
+function textOf(history: SceneHistory, record: EventRecord, ledTerm: number | undefined): string {
+  const { event, term, facts, node, timeMs } = record;
+  if (event === "world.link cut") {
+    const to = String(facts["to"]);
+    const isCutBack = history.cutLinksAt(timeMs).has(`${to}>${node}`);
+    return `reaches ${to} no more${isCutBack ? "" : "; the way back still works"}`;
+  }
   if (event === "world.reconnected") {
     return node === undefined ? "All links work again" : "is connected again";
   }

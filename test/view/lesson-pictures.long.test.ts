@@ -82,6 +82,29 @@ function expectCommitsAgain(now: Picture, before: Picture, followers: number): v
   expect(lastFilled(leaderOf(now))).toBeGreaterThan(committed(before));
 }
 
+/** Equal logs have equal segments, and no figure says that a segment with entries is empty. */
+function expectFreshSegments({ rows }: Picture): void {
+  const contentsOf = (row: Row) =>
+    tipsOf(row, /\.log on /).map((tip) => /: (.*?), \d+ b/.exec(tip)?.[1]);
+  const shareOf = ({ labels }: Row) => /(\d+) % full/.exec(labels)?.[1];
+
+  for (const row of rows) {
+    expect(shareOf(row), row.node).not.toBe("0");
+    const twins = rows.filter(({ boxes }) => names(boxes).join() === names(row.boxes).join());
+    for (const twin of twins) expect(contentsOf(twin), twin.node).toEqual(contentsOf(row));
+    expect(new Set(twins.flatMap((twin) => shareOf(twin) ?? [])).size).toBeLessThan(2);
+  }
+}
+
+function expectSealedAsTold({ rows, story }: Picture): void {
+  for (const { text } of story) {
+    const [, nodes = "", file] = /^(.*) sealed segment (\S+),/.exec(text) ?? [];
+    for (const row of rows.filter(({ node }) => nodes.includes(node))) {
+      expect(tipsOf(row, new RegExp(`^${file} .*, closed`))).toEqual([]);
+    }
+  }
+}
+
 /** For each step of each lesson, what its picture must show. */
 const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   leader: {
@@ -171,9 +194,11 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     },
   },
   split: {
-    "two candidates of one term": (now) => {
+    "two candidates of one term, who cannot hear each other": (now, before) => {
       const titles = rowsThat(now, /^is a candidate/).map(({ title }) => title);
       expect(titles).toEqual([titles[0], titles[0]]);
+      expect(news(now, before)).toContain("n1 reaches n2 no more");
+      expect(news(now, before)).not.toContain("the way back still works");
     },
     "a leader of a later term": (now, before) => {
       expectLed(now, 3);
@@ -208,7 +233,12 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     },
   },
   power: {
-    "three nodes down": (now) => expect(rowsThat(now, /^is down/)).toHaveLength(3),
+    "three nodes down, without the boxes that were dashed": (now, before) => {
+      expect(rowsThat(now, /^is down/)).toHaveLength(3);
+      expect(before.rows.flatMap((row) => thatAre("dashed", row))).not.toEqual([]);
+      expect(now.rows.flatMap((row) => thatAre("dashed", row))).toEqual([]);
+      for (const row of now.rows) expectKept(row, { ...before, rows: [rowOf(before, row)] });
+    },
     "every box that was filled, in each row": (now, _before, first) => expectCaughtUp(now, first),
   },
   stream: {
@@ -396,6 +426,8 @@ describe.each(COURSE)("when time stops in lesson $number, $id", ({ id, steps }) 
       onTestFailed(() => console.error(`${steps[at]?.text}${pictureText(now)}`));
 
       check(now, before, first);
+      expectFreshSegments(now);
+      expectSealedAsTold(now);
     });
   }
 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { EventRecord, NodeRecord } from "../../src/common/scene/scene.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { Moment } from "../../src/view/moment.ts";
+import { stageText } from "../../src/view/page/layout.ts";
 import { headlineOf, storyOf, wordsOf } from "../../src/view/story.ts";
 import { why } from "../../src/view/why.ts";
 
@@ -55,6 +56,20 @@ describe("the story", () => {
     ]);
   });
 
+  it.each(["world.process started", "world.resumed"])("tells %s before its effects", (action) => {
+    const follows = ["leader.followed", 2, { leaderId: "n1" }] as const;
+    const lines = sentencesFor(["n3", ...follows], ["n2", action], ["n2", ...follows]);
+    expect(lines.map((line) => line.slice(0, 2))).toEqual(["n3", "n2", "n2"]);
+    expect(lines[2]).toMatch(/^n2 follows/);
+  });
+
+  it("says that the way back works if a link is cut in one direction", () => {
+    const history = scene({}, "n1>n2");
+    const facts = { to: "n2" };
+    history.add({ kind: "event", timeMs: 0, node: "n1", event: "world.link cut", facts });
+    expect(storyOf(history)[0]?.text).toBe("reaches n2 no more; the way back still works");
+  });
+
   it.each([
     ["disk.slow", {}, "report: its disk is much slower than those of the others"],
     ["peer.forgot", { peer: "n3", matchIndex: 4 }, "report: n3 lost entries"],
@@ -64,6 +79,14 @@ describe("the story", () => {
   ])("tells %s of two nodes with the right subject", (event, facts, words) => {
     const [line] = sentencesFor(["n1", event, 1, facts], ["n2", event, 1, facts]);
     expect(line).toContain(`n1 and n2 ${words}`);
+  });
+});
+
+describe("the tooltip of a dashed box", () => {
+  it("says why it may lie among the committed entries", () => {
+    const view = { lastIndex: 5, durableIndex: 3, commitIndex: 4 };
+    expect(stageText(view, 4)).toMatch(/^Received, not yet synced here\. .*committed/);
+    expect(stageText(view, 5)).toBe("Received, not yet synced.");
   });
 });
 

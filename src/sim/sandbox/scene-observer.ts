@@ -147,16 +147,18 @@ export class SceneObserver {
 
   /**
    * Handles a node's trace event about appending the entries from `first` on. The event fires just
-   * before the entries are in the log, so they are looked up later.
+   * before the entries are in the log, so they and their segments are looked up later.
    */
-  #appending({ nodeId, node }: SimHost, first: number): void {
+  #appending(host: SimHost, first: number): void {
+    const { nodeId, node } = host;
     const replica = node?.defaultLog.recoveredReplica;
     const timeMs = this.#nowMs;
-    if (replica !== undefined) {
-      this.#batchesToTell.push(() =>
-        this.#change(nodeId, { batches: replica.newestBatches(first) }, timeMs),
-      );
-    }
+    if (replica === undefined) return;
+
+    this.#batchesToTell.push(() => {
+      const segments = host.node === node && { segments: segmentsOf(host) };
+      this.#change(nodeId, { batches: replica.newestBatches(first), ...segments }, timeMs);
+    });
   }
 
   #tellStreams(node: NodeId, before: Partial<NodePicture>): void {
@@ -210,6 +212,9 @@ export class SceneObserver {
   #tell(happened: SimulationEvent): void {
     const { time: timeMs, node, facts = {} } = happened;
     if ("world" in happened) {
+      if (happened.world === "power loss" && node !== undefined) {
+        this.#change(node, withoutUnsynced(this.#pictures.pictureOf(node)), timeMs);
+      }
       this.#emit({ kind: "event", timeMs, node, event: `world.${happened.world}`, facts });
       return;
     }
@@ -267,7 +272,8 @@ function isLearner({ configuration, nodeId }: RaftStatus): boolean {
 }
 
 /** Returns the part of a host's picture that does not come from the steps of its core. */
-function pictureOf({ process, halted, node }: SimHost): PictureChanges {
+function pictureOf(host: SimHost): PictureChanges {
+  const { process, halted, node } = host;
   if (halted !== undefined) return { process: "halted", reason: halted.message };
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
@@ -279,13 +285,32 @@ function pictureOf({ process, halted, node }: SimHost): PictureChanges {
     reason: waiting,
     ...(raft === undefined && { role: "waiting" }),
     ...(raft !== undefined && !voter && !isLearner(raft) && { role: "nonVoter" }),
-    segments: (maintenance?.retentionStatus() ?? []).map(({ segment, reason }) =>
-      segmentPictureOf(segment, reason),
-    ),
+    segments: segmentsOf(host),
     segmentBytes: settings?.current()?.segmentBytes,
     snapshotIndex: maintenance?.snapshots().index ?? 0,
     logStartOffset,
     highWatermark,
+  };
+}
+
+function segmentsOf({ node }: SimHost): NodePicture["segments"] {
+  const found = node?.defaultLog.recoveredReplica?.maintenance.retentionStatus() ?? [];
+  return found.map(({ segment, reason }) => segmentPictureOf(segment, reason));
+}
+
+/** Returns what a power cut changes in the picture of a node. */
+function withoutUnsynced(picture: Partial<NodePicture>): PictureChanges {
+  const { lastIndex = 0, durableIndex = 0, terms, segments } = picture;
+  if (lastIndex <= durableIndex) return {};
+
+  return {
+    lastIndex: durableIndex,
+    terms: terms?.filter(([start]) => start <= durableIndex),
+    segments: segments
+      ?.filter(({ firstIndex }) => firstIndex <= durableIndex + 1)
+      .map((one) => (one.lastIndex > durableIndex ? { ...one, state: "active" } : one)),
+    // The size of what is left is unknown, so the page must not say how full the segment is.
+    segmentBytes: undefined,
   };
 }
 

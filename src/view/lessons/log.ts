@@ -20,8 +20,9 @@ export const WAY_OF_AN_ENTRY: Lesson = {
     "is committed: it is safe, and the client is told so.",
   watchFor: [
     "A new box is dashed when the node has received it, faint when it is on the node's disk, " +
-      "and filled when the node knows that it is committed.",
-    "A faint entry is synced: it is still there after a power cut.",
+      "and filled when the node also knows that it is committed.",
+    "A faint entry is synced: it is still there after a power cut. A dashed one may be " +
+      "committed already, if the other nodes were faster.",
     "Click a box to see its numbers. The index counts entries, and the offset counts records. " +
       "A low box has no records, and so no offset.",
   ],

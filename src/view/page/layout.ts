@@ -117,7 +117,7 @@ export function laneOf(
 
   return {
     node,
-    view: moment.viewOf(node),
+    view: viewWithSeals(moment, node),
     membership: moment.membershipOf(node),
     isCutOff: others.length > 0 && others.every(isCut),
     top,
@@ -125,6 +125,26 @@ export function laneOf(
     badgeY: top + laneHeight / 2 + (isPolygon ? 0 : 4),
     cellY: top + cellY,
   };
+}
+
+/** A node's list of segments is at most this much older than its events. */
+const SEGMENTS_LAG_MS = 1000;
+
+/** Returns a node's view, in which each segment is sealed as soon as the story says so. */
+function viewWithSeals(moment: Moment, node: string): NodeView {
+  const { history, timeMs } = moment;
+  const view = moment.viewOf(node);
+  if (!view.segments?.some(({ state }) => state === "closed")) return view;
+
+  const files = history
+    .eventsBetween(timeMs - SEGMENTS_LAG_MS, timeMs)
+    .filter((one) => one.node === node && one.event === "segment.sealed")
+    .map(({ facts }) => facts["file"]);
+  const segments = view.segments.map(
+    (one): SegmentPicture =>
+      one.state === "closed" && files.includes(one.file) ? { ...one, state: "sealed" } : one,
+  );
+  return { ...view, segments };
 }
 
 /**
@@ -190,7 +210,11 @@ export function stageText(view: NodeView, index: number): string {
   const command = view.commands?.[index - (view.firstIndex ?? 1)];
   if (command !== undefined) return `It holds ${command}.`;
   if (view.firstFaulty === index) return "Corrupt here: its checksum does not match.";
-  if (index > (view.durableIndex ?? 0)) return "Received, not yet synced.";
+  if (index > (view.durableIndex ?? 0)) {
+    return index > (view.commitIndex ?? 0)
+      ? "Received, not yet synced."
+      : "Received, not yet synced here. It is committed, because a majority has synced it.";
+  }
   if (index > (view.commitIndex ?? 0)) {
     return "Synced on this disk. This node does not know that it is committed.";
   }

@@ -215,7 +215,9 @@ export class Stage {
 
     const width = Math.max(right - left, 6);
     const isClosed = state !== "active";
-    const share = Math.min(1, bytes / (view.segmentBytes ?? Infinity));
+    // A node that has just started does not know its settings yet.
+    const share =
+      view.segmentBytes === undefined ? undefined : Math.min(1, bytes / view.segmentBytes);
     const gap = axis.cellWidth < CELL_PX_MIN || lastIndex < axis.from ? 1.5 : -0.25;
     pen.box(left + gap, cellY - 5, width - 2 * gap, layout.cellHeight + 10, 5);
     const dash = state === "remote" ? [3, 3] : [];
@@ -233,7 +235,7 @@ export class Stage {
       pen.text(label, left + 1, cellY - layout.labelGap, style);
     }
 
-    if (!isClosed || state === "compacted") {
+    if (share !== undefined && (!isClosed || state === "compacted")) {
       pen
         .box(left + 3, cellY + layout.cellHeight + 2, (width - 6) * share, 1.5, 0)
         .fill(theme.quiet);
@@ -383,9 +385,9 @@ function contentsText({ firstIndex, lastIndex, baseOffset, nextOffset }: Segment
 
 /**
  * Returns alternative labels for a segment, longest first, so that the caller can pick one that
- * fits. `share` is how full the segment is, from 0 to 1.
+ * fits. `share` is how full the segment is, from 0 to 1, if that is known.
  */
-function labelsOf(segment: SegmentGroup, share: number): readonly string[] {
+function labelsOf(segment: SegmentGroup, share: number | undefined): readonly string[] {
   const { state, bytes, storedBytes, file, firstIndex, lastIndex, count } = segment;
   if (state === "compacted") return [`${state}, ${sizeText(bytes)}`, state];
   if (count > 1) return [`${count} segments: ${contentsText(segment)}`, `${count} segments`];
@@ -393,7 +395,8 @@ function labelsOf(segment: SegmentGroup, share: number): readonly string[] {
   const word = storedBytes === undefined ? state : "compressed";
   const contents = contentsText(segment);
   const named = `${shortNames(file)}: ${contents}`;
-  const whole = `${named}, ${state === "active" ? `${Math.round(100 * share)} % full` : word}`;
+  const hasShare = state === "active" && share !== undefined;
+  const whole = `${named}, ${hasShare ? `${Math.round(100 * share)} % full` : word}`;
   return [
     whole,
     named,

@@ -209,7 +209,7 @@ function Recovery({ viewer, node }: ToolProps) {
         )}
       </ul>
       {operations.length === 0 ? (
-        <p>The sandbox also shows each read and write of a start.</p>
+        !viewer.isSandbox && <p>The sandbox also shows each read and write of a start.</p>
       ) : (
         <h3>What it did with its log files</h3>
       )}

@@ -72,7 +72,8 @@ export function pictureAt(history: SceneHistory, nowMs: number, emphasis?: Empha
   const story = storyOf(history)
     .filter(({ timeMs }) => timeMs <= nowMs)
     .map(({ timeMs, nodes, text }) => {
-      return { timeMs, text: [...nodes.map(({ node }) => node), text].join(" ") };
+      const names = nodes.flatMap((one) => (one.timeMs <= nowMs ? one.node : []));
+      return { timeMs, text: [...names, text].join(" ") };
     });
   return { rows, moving: messages.map(({ text }) => text), story, timeMs: nowMs };
 }

@@ -151,6 +151,15 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(await layoutFaults(page)).toEqual([]);
   });
 
+  it("does not recommend the sandbox in the sandbox", async () => {
+    await show("#seed=1&entry=n2&panel=recovery&at=4000", 4000);
+
+    const text = await page.getByRole("region", { name: "Recovery on n2" }).innerText();
+
+    expect(text).toContain("What it says about its latest start");
+    expect(text).not.toContain("The sandbox also shows");
+  });
+
   it("shows three whole nodes on a projector, below the note about the demo log", async () => {
     await page.setViewportSize({ width: 1024, height: 768 });
     await show("#seed=1&at=100", 100);

@@ -133,7 +133,9 @@ describe("balsa chaos run", () => {
     const command = ["sh", "-c", script.join("\n"), "sh", "007", "1e3", "a $b", "--help"];
     const words = "chaos run leader-kills --own --duration 3s --seed 1 --json --".split(" ");
     const env = { TMPDIR: scratch, BALSA_TLS_CA: "of-another-cluster.pem" };
+
     const { code, stdout, stderr } = await balsa([...words, ...command], { env });
+
     expect(stderr).toContain("got 007|1e3|a $b|--help|\n");
     expect(stderr).toMatch(/^at (127\.0\.0\.1:\d+[, \n]){6}/m);
     expect(code).toBe(1);
@@ -184,17 +186,21 @@ describe("the verdict", () => {
       faults: true,
       size: byTier(1, 3),
     });
+
     try {
       const { signal } = new AbortController();
       const options = { cluster, seed: 1, signal, log: () => {} };
+
       const { verdict } = await judgeUnderLoad(options, async (history) => {
         await acknowledged(history, 50);
         await all(cluster, "kill");
         for (const [nodeId, data] of cluster.dataDirectories) {
           copyDataDirectory(data, join(scratch, nodeId));
         }
+
         await all(cluster, "start");
         await acknowledged(history, 50);
+
         await all(cluster, "kill");
         for (const [nodeId, data] of cluster.dataDirectories) {
           rmSync(data, { recursive: true });
@@ -203,6 +209,7 @@ describe("the verdict", () => {
         await all(cluster, "start");
         return [];
       });
+
       const found = new Set(verdict.violations.map(({ name }) => name));
       expect([...found]).toContain("lost");
     } finally {

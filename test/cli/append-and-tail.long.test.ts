@@ -110,8 +110,10 @@ describe("append", () => {
     await single.balsa(["append", "-Z", "-k", "k", ""]);
     await single.balsa(["append"], { input: Buffer.from([0xff, 0, 0x0a]) });
     const input = await tailFrom(from, "-w", "ndjson");
+
     const to = await end();
     expect(await single.balsa(["append", "-J"], { input })).toMatchObject({ code: 0 });
+
     const parts = async (offset: number) =>
       (await tailFrom(offset, "-u", `${offset + to - from}`, "-w", "ndjson"))
         .toString()
@@ -120,6 +122,7 @@ describe("append", () => {
         .map((line) => JSON.parse(line) as Record<string, unknown>)
         .map(({ key, value, headers }) => ({ key, value, headers }));
     expect(await parts(to)).toEqual(await parts(from));
+
     const bad = await single.balsa(["append", "-J"], {
       input: '{"value":"x"}\n{"key":7,"value":"y"}\n',
     });

@@ -65,14 +65,17 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     await using cluster = await TemporaryCluster.create();
     writeFileSync(cluster.path(".env"), "BALSA_SEGMENT_BYTES=1MiB\n");
     await (await cluster.up()).says(".env sets BALSA_SEGMENT_BYTES");
+
     const address = `127.0.0.1:${(await freePorts(1)).join()}`;
     for (const name of ["n1", "n2", "n3"]) {
       const path = cluster.path("cluster", `${name}.yaml`);
       const text = readFileSync(path, "utf8");
       writeFileSync(path, text.replace(`127.0.0.1:${cluster.ports[5]}`, address));
     }
+
     expect(await cluster.balsa(["cluster", "restart", "n3"])).toMatchObject({ code: 0 });
     expect(cluster.file().endpoints[2]).toBe(address);
+
     await eventually("n3 leads", async () => {
       const { code } = await cluster.balsa(["leader", "transfer", "--to", "n3"]);
       return code === 0;
@@ -80,6 +83,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     const cwd = cluster.path("cluster");
     expect(await cluster.balsa(["append", "a"], { cwd })).toMatchObject({ code: 0 });
     expect(await cluster.balsa(["cluster", "kill", "leader"])).toMatchObject({ code: 0 });
+
     await cluster.balsa(["cluster", "down"]);
     const { stderr } = await cluster.balsa(["status"], { cwd });
     expect(stderr).toContain(address);
@@ -108,22 +112,27 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     await using cluster = await TemporaryCluster.withOneNode();
     cluster.keepLeader();
     await cluster.up();
+
     const unknown = await cluster.balsa(["cluster", "restart", "n4"]);
     expect(unknown).toMatchObject({ code: 3, stdout: Buffer.alloc(0) });
+
     const peer = await addNode(cluster, "n4", (command) => {
       appendFileSync(cluster.path("Procfile"), `n4: balsa ${command.join(" ")}\n`);
     });
     const started = await cluster.balsa(["cluster", "restart", "n4"]);
     expect(started.stdout.toString()).toBe("n4 is started\n");
+
     const procfile = readFileSync(cluster.path("Procfile"), "utf8");
     writeFileSync(cluster.path("Procfile"), `${procfile.trimEnd()} --heartbeat-interval 90ms\n`);
     const again = await cluster.balsa(["cluster", "restart", "n4"]);
     expect(again.stdout.toString()).toBe("n4 is started\n");
     const { pid } = cluster.file().nodes.find(({ name }) => name === "n4")?.process ?? {};
     expect(execFileSync("ps", ["-ww", "-o", "args=", "-p", `${pid}`]).toString()).toContain("90ms");
+
     await promote(cluster, "n4", peer);
     const killed = await cluster.balsa(["cluster", "kill", "leader"]);
     expect(killed.stdout.toString()).toMatch(/^n4 got SIGKILL/);
+
     // The log now has the members' addresses, so the nodes of a copy would call this cluster.
     await using copy = await cluster.copy();
     const { code, stderr } = await copy.balsa(["cluster", "up", "--detach"]);
@@ -191,20 +200,24 @@ describe("a local cluster with nodes that are secured, new or down", () => {
     await using cluster = await TemporaryCluster.create();
     const supervisor = await cluster.up();
     await appends(cluster, "before");
+
     const killed = await cluster.balsa(["cluster", "kill", "leader"]);
     const [, name = ""] = /^(n\d) got SIGKILL and stays down/.exec(killed.stdout.toString()) ?? [];
     expect(name).not.toBe("");
     await supervisor.says(`cluster restart ${name}`);
+
     await appends(cluster, "between");
     expect(cluster.file().nodes.find((node) => node.name === name)).toMatchObject({
       state: "down",
       reason: "killed by SIGKILL",
     });
+
     const restarted = await cluster.balsa(["cluster", "restart"]);
     expect(restarted.stdout.toString()).toBe(`${name} is started again\n`);
     const endpoints = cluster.file().nodes.find((node) => node.name === name)?.client ?? "";
     expect(await cluster.balsa(["status", "--endpoints", endpoints])).toMatchObject({ stderr: "" });
     expect((await cluster.balsa(["wait", "--for", "healthy"])).code).toBe(0);
+
     const copy = ["tail", "-o", "start", "-e", "--from-node", name];
     await eventually("the restarted node has both records", async () => {
       const { stdout } = await cluster.balsa(copy);
@@ -215,6 +228,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
   it("ends commands with exit code 7 while there is no majority", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
+
     await cluster.balsa(["cluster", "kill", "n1", "n2"]);
     // The survivor may be the leader, and reports that role until its quorum check ends.
     let status = await cluster.balsa(["status"]);
@@ -222,9 +236,11 @@ describe("a local cluster with nodes that are secured, new or down", () => {
       status = await cluster.balsa(["status"]);
       return status.code !== 0;
     });
+
     expect(status).toMatchObject({ code: 7 });
     expect(status.stdout.toString()).toMatch(/n1 +✕ down/);
     expect(status.stderr).toContain("balsa: no node leads");
+
     await withinSomeLimit(
       (limitMs) => {
         const words = ["append", "x", "--timeout", `${10 * limitMs}ms`];
@@ -235,6 +251,7 @@ describe("a local cluster with nodes that are secured, new or down", () => {
         expect(stderr).toContain("1 sent and not acknowledged");
       },
     );
+
     const wait = await cluster.balsa(["wait", "--timeout", "500ms"]);
     expect(wait.code).toBe(124);
   });
@@ -246,20 +263,25 @@ describe("a local cluster whose nodes do not start", () => {
     const photo = cluster.path("data", "n1", "holiday.jpg");
     mkdirSync(cluster.path("data", "n1"), { recursive: true });
     writeFileSync(photo, "");
+
     const failed = await cluster.balsa(["cluster", "up", "--detach"]);
     expect(failed.code).toBe(3);
     expect(failed.stderr).toMatch(/n1 is down.*holiday.jpg is not Balsa's/);
+
     renameSync(photo, cluster.path("data", "n1", ".gitkeep"));
     expect(await cluster.balsa(["cluster", "up", "--detach"])).toMatchObject({ code: 0 });
+
     // A supervisor without a terminal survives this signal, as it must under `nohup`.
     process.kill(cluster.file().supervisor.pid, "SIGHUP");
     await appends(cluster, "a");
     expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
+
     const procfile = readFileSync(cluster.path("Procfile"), "utf8");
     writeFileSync(cluster.path("Procfile"), procfile.replace(/^n[23]:/gm, "$& NODE_OPTIONS=--no"));
     const alone = await cluster.balsa(["cluster", "up", "--detach"]);
     expect(alone.stderr).toMatch(/n2 is down.*n3 is down/s);
     expect(cluster.hasFile).toBe(false);
+
     expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });
     expect(readdirSync(cluster.path("data", "n1"))).toEqual([".gitkeep"]);
   });

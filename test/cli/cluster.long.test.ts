@@ -29,13 +29,16 @@ describe("a local cluster in the foreground", () => {
     await using cluster = await TemporaryCluster.create();
     const waiting = cluster.start("wait", "--for", "leader", "--timeout", "5m");
     await new Promise((resolve) => setTimeout(resolve, 500));
+
     const supervisor = await cluster.up();
     expect(await waiting.finished).toMatchObject({ code: 0 });
     expect(supervisor.output).toMatch(/leader {5}n[123]/);
     expect(supervisor.output).toContain('balsa append "hello, raft"');
     await appends(cluster, "a");
+
     supervisor.child.kill("SIGINT");
     const { code } = await supervisor.finished;
+
     expect(code).toBe(130);
     expect(await cluster.survivors()).toEqual([]);
     expect(readdirSync(cluster.directory).sort()).toEqual(["Procfile", "cluster", "data"]);
@@ -216,21 +219,26 @@ describe("a running local cluster", () => {
 describe("a detached local cluster", () => {
   it("starts, answers other commands, stops, and can be wiped", async () => {
     await using cluster = await TemporaryCluster.create();
+
     const up = await cluster.balsa(["cluster", "up", "--detach", "--json"]);
     expect(up).toMatchObject({ code: 0 });
     expect(JSON.parse(up.stdout.toString())).toMatchObject({ leader: /./ });
     cluster.file();
     await appends(cluster, "a");
+
     const status = await cluster.balsa(["cluster", "status", "--json"]);
     const rows = JSON.parse(status.stdout.toString()) as { name: string; state: string }[];
     expect(rows.map(({ name, state }) => `${name} ${state}`)).toEqual([
       ...["n1 running", "n2 running", "n3 running"],
     ]);
+
     const logs = await cluster.balsa(["cluster", "logs", "n1", "-n", "500"]);
     expect(logs.stdout.toString()).toMatch(/^\d\d:\d\d:\d\d n1 started/);
+
     expect(await cluster.balsa(["cluster", "down"])).toMatchObject({ code: 0 });
     expect(await cluster.survivors()).toEqual([]);
     expect(cluster.hasFile).toBe(false);
+
     expect(await cluster.balsa(["cluster", "wipe"])).toMatchObject({ code: 3 });
     expect(existsSync(cluster.path("data", "n1"))).toBe(true);
     expect(await cluster.balsa(["cluster", "wipe", "--yes"])).toMatchObject({ code: 0 });

@@ -9,12 +9,14 @@ it("kv watch asks for a new listing only if it missed a dropped deletion", async
   await using client = await connect(node.address);
   const view = client.view({ codec: codecs.text });
   const beforeFirst = `@${new Date(Date.now() - 60_000).toISOString()}`;
+
   await view.put("a", "1");
   await view.del("a");
   let ofDeletion = "";
   for await (const { timestamp } of client.tail({ from: { offset: 1 }, to: "end" })) {
     ofDeletion = `@${new Date(timestamp).toISOString()}`;
   }
+
   await view.put("b", "old");
   await view.put("b", "new");
   await client.admin.triggerSnapshot();
@@ -22,6 +24,7 @@ it("kv watch asks for a new listing only if it missed a dropped deletion", async
     for await (const { offset } of client.tail()) return offset === 3;
     return false;
   });
+
   const watch = (from: string) => node.balsa(["kv", "watch", "-o", from, "-n", "1"]);
   for (const from of ["1", ofDeletion]) {
     const { code, stderr } = await watch(from);

@@ -136,15 +136,18 @@ describe("The commands", () => {
       stdout: expect.stringContaining("created"),
       stderr: expect.stringContaining("retention deletes a record after 1h to 7d1h"),
     });
+
     await run("append a b", { BALSA_LOG: "orders" });
     const tail = new RunningBalsa(["tail", "--log", "orders", "-o", "start"], environment());
     await tail.says("a\nb\n");
+
     const [described, status, hinted, refused] = await Promise.all([
       run("log describe orders --json"),
       run("status"),
       run("kv get key --log orders"),
       run("log delete orders"),
     ]);
+
     expect(JSON.parse(described.stdout)).toMatchObject({
       highWatermark: 2,
       settings: { "retention.ms": "1h" },
@@ -152,6 +155,7 @@ describe("The commands", () => {
     expect(status.stdout).toMatch(/END OFFSET 0[^]*`balsa log list` shows \d others/);
     expect(hinted.stderr).toContain("cleanup.policy=compact --log orders`");
     expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining("--yes") });
+
     expect((await run("log delete orders --yes")).code).toBe(0);
     expect(await tail.finished).toMatchObject({
       code: 3,
@@ -337,6 +341,7 @@ describe("A stock gRPC client", () => {
     await old.startAll(new PreviousRelease("58ebfe4e").program);
     await using client = await connect({ endpoints: old.endpoints });
     const id = "1-0123456789abcdef";
+
     expect(await stockAppend(old.node("n1").client, "NamedLog", id)).toBe(UNIMPLEMENTED);
     for (const call of [
       () => client.log("orders", { id }).producer().append({ value: "x" }),
@@ -348,6 +353,7 @@ describe("A stock gRPC client", () => {
       });
     }
     expect((await client.offsets()).highWatermark).toBe(0);
+
     // Such a node answers only for itself, so a backup would omit the logs that it does not know.
     const namesAt = async (endpoints: readonly string[]) => {
       const args = {
@@ -358,6 +364,7 @@ describe("A stock gRPC client", () => {
       const { logs } = await askLogs(args, "linearizable");
       return logs.map(({ name }) => name);
     };
+
     expect(await namesAt([...old.endpoints, ...cluster.endpoints])).toContain("stock");
     expect(await namesAt(old.endpoints)).toEqual(["default"]);
   });

@@ -46,10 +46,13 @@ describe("the commands for the files of a cluster with many logs", () => {
       // The tests below read the files of each node.
       await succeed("wait --for caught-up --timeout 4m");
     });
+
     expect(await succeed("backup list store")).toMatch(/ default .* orders .* bills /s);
+
     renameSync(cluster.path("data"), cluster.path("old"));
     const unclear = await run("restore store --data-dir data --to 1");
     expect([unclear.code, unclear.stderr]).toEqual([3, expect.stringContaining("with --log")]);
+
     expect(await succeed("restore store --data-dir data")).toContain("orders: up to offset 2");
     await whileUp(async () => {
       await succeed("append --log orders plum");

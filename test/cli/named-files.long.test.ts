@@ -85,16 +85,19 @@ describe("the parsers of files", () => {
       const texts = JSON.parse(readFileSync("texts.json", "utf8"));
       const answers = texts.map((text) => parsers.map((parse) => answerOf(parse, text)));
       console.log(JSON.stringify({ answers, cpuSeconds: process.cpuUsage().user / 1e6 }));`;
+
     const words = [SMALL_HEAP, "--input-type=module", "-e", program];
     const { answers, cpuSeconds } = JSON.parse(
       execFileSync(process.execPath, words, { cwd, timeout: 300_000 }).toString(),
     ) as { answers: string[][]; cpuSeconds: number };
+
     expect(answers.map(([first]) => first)).toEqual(
       HOSTILE.map(([, answer]) => expect.stringContaining(answer)),
     );
     for (const answer of answers.flat()) {
       expect(answer).toMatch(/^(|(--token-file: )?f:[^]{1,5000})$/);
     }
+
     // The parsing takes a few seconds. Quadratic work on one of these texts takes minutes.
     expect(cpuSeconds).toBeLessThan(60);
   }, 300_000);

@@ -39,6 +39,7 @@ describe("the keys that a data directory needs", () => {
       },
     );
     const store = new SimRemoteStore(cluster.simulation.time, cluster.simulation.fork());
+
     for (const key of [testKey(1), testKey(2)]) {
       keys.push(key);
       await cluster.restarted(stopped(cluster, "n1"));
@@ -47,6 +48,7 @@ describe("the keys that a data directory needs", () => {
     }
     const log = await cluster.leadingLog();
     await cluster.until("all have moved", () => log.status().segments.length === 1);
+
     expect(await keysIn(await lastDisk(cluster))).toEqual(aesCipher(keys).keyIds);
   });
 

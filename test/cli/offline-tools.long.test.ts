@@ -224,15 +224,18 @@ describe("verify of a log whose older part is in the remote storage", () => {
     await using node = await SingleNode.start(...where, "--remote-storage-enable", ...small);
     const input = Array.from({ length: 3_000 }, (_, at) => `${at}:${"x".repeat(90)}\n`).join("");
     await node.balsa(["append", "-q", "-K", ":"], { input });
+
     const said = await eventually("a part of the log is only there", async () => {
       const { code, stdout } = await balsa(["verify", node.dataDirectory]);
       expect(code).toBe(0);
       return /^ {2}remote storage: [1-9].*$/m.exec(stdout.toString())?.[0];
     });
     expect(said).toMatch(/ only there, .* not read; --remote-storage-location reads them$/);
+
     const read = await balsa(["verify", node.dataDirectory, ...where]);
     expect(read).toMatchObject({ code: 0, stderr: "" });
     expect(read.stdout.toString()).toMatch(/ only there, .* objects read$/m);
+
     const [id = ""] = readdirSync(store);
     const [oldest = ""] = readdirSync(join(store, id)).sort();
     rmSync(join(store, id, oldest));
@@ -240,6 +243,7 @@ describe("verify of a log whose older part is in the remote storage", () => {
     expect(code).toBe(8);
     expect(stderr).toContain(`corruption: ${join(store, id, oldest)} (entry 1)`);
     expect(stdout.toString()).toContain("only nodes that still have the segment");
+
     rmSync(store, { recursive: true });
     const away = await balsa(["verify", node.dataDirectory, ...where]);
     expect(away).toMatchObject({ code: 2 });

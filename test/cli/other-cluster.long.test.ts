@@ -13,12 +13,14 @@ describe("a follower whose leader's address leads to another cluster", () => {
     await local.balsa(["append", "b1", "b2"]);
     await using remote = await startFakeCluster(2);
     await balsa(["append", "a1", "a2", "--endpoints", remote.addressOf("n1")]);
+
     const follower = remote.node("n2");
     follower.copyLog(remote.node("n1"));
     follower.commitAll();
     follower.addresses.set("n1", local.address);
     const hint = new LogError("NOT_LEADER", "the leader is n1", { leader: local.address });
     follower.maintenance.trim = () => Promise.reject(hint);
+
     for (const words of [
       ["append", "a3"],
       ["segments", "trim", "--before-offset", "2", "--yes"],
@@ -35,6 +37,7 @@ describe("a follower whose leader's address leads to another cluster", () => {
         },
       );
     }
+
     const { stdout } = await local.balsa(["tail", "-o", "start", "-e"]);
     expect(stdout.toString()).toBe("b1\nb2\n");
   });

@@ -14,6 +14,7 @@ describe("settings", () => {
       minCleanableDirtyRatio: 0.25,
     };
     await using client = await connect(cluster.addressOf("n2"));
+
     expect(await client.admin.settings()).toEqual({
       segmentBytes: 64 << 20,
       segmentMs: null,
@@ -192,6 +193,7 @@ describe("a call to one member", () => {
       firstIndex: LogIndex(1),
       lastIndex: LogIndex(2),
     };
+
     const outlook = { segment, reason: "active", explanation: "takes appends" } as const;
     cluster.node("n3").maintenance.segments = [
       { ...outlook, goesAtWallMs: undefined, object: undefined },
@@ -203,6 +205,7 @@ describe("a call to one member", () => {
       transfers: [],
     };
     await using client = await connect(cluster.addressOf("n2"));
+
     const third = await client.admin.segments({ member: "n3" });
     expect(third.segments[0]).toEqual({
       ...segment,
@@ -212,6 +215,7 @@ describe("a call to one member", () => {
       object: "",
     });
     expect((await client.admin.segments()).nodeId).toBe("n1");
+
     expect(await client.admin.snapshots({ member: "n3" })).toMatchObject({ index: 7 });
     expect((await client.admin.snapshots()).nodeId).toBe("n1");
   });

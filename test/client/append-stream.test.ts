@@ -105,6 +105,7 @@ describe("LeaderLivenessCheck", () => {
     vi.useFakeTimers();
     onTestFinished(() => void vi.useRealTimers());
     let asked = 0;
+
     const context = {
       endpoints: { addresses: ["here", "there"] },
       clock: systemClock,
@@ -120,9 +121,11 @@ describe("LeaderLivenessCheck", () => {
       },
       closing: new AbortController().signal,
     } as unknown as ClientContext;
+
     const stream = { address: "here", heardMs: 0, owesAnswer: false };
     using _ = new LeaderLivenessCheck(context, stream as unknown as AppendStream, 1);
     const pass = () => vi.advanceTimersByTimeAsync(250);
+
     for (let turn = 0; turn < 8; turn++) await pass();
     stream.owesAnswer = true;
     for (let turn = 0; turn < 8; turn++) {
@@ -130,6 +133,7 @@ describe("LeaderLivenessCheck", () => {
       await pass();
     }
     expect(asked).toBe(0);
+
     await pass();
     expect(asked).toBe(1);
   });

@@ -43,11 +43,13 @@ describe("connect", () => {
       timers.add(run);
       return () => void timers.delete(run);
     };
+
     const silence = deferred<never>();
     const askPaused = vi.fn<() => Promise<never>>(() => silence.promise);
     const askRunning = async () => ({ nodes: [{ clusterId: "c0ffee" }] });
     const channel = (address: string) =>
       ({ unary: address === "paused" ? askPaused : askRunning }) as unknown as Channel;
+
     const ports = {
       clock: { ...systemClock, nowMs: () => nowMs },
       scheduler: { ...systemScheduler, after },
@@ -56,6 +58,7 @@ describe("connect", () => {
       random: seededRandom(1),
       network: { channel, close: () => undefined },
     };
+
     const client = await openClient(ports, ["paused", "running"], {});
     nowMs = 5000;
     silence.reject(new LogError("UNAVAILABLE", "no answer"));
@@ -63,6 +66,7 @@ describe("connect", () => {
     await setImmediate();
     for (const run of [...timers]) run();
     await setImmediate();
+
     expect(askPaused).toHaveBeenCalledOnce();
   });
 

@@ -159,12 +159,15 @@ describe("A producer with a wrong clock", () => {
     const program = new ClientProcess(cluster.simulation, cluster.simulation.fork());
     const rightMs = program.clock.wallMs.bind(program.clock);
     vi.spyOn(program.clock, "wallMs").mockImplementation(() => Math.max(5, rightMs() + skewMs));
+
     const warnings: string[] = [];
     const mistakes = new UsageWarnings((text) => warnings.push(text));
     const client = await cluster.result(program.connect({ mistakes }));
+
     const [producer, delayMs, startMs] = [client.producer(), 180_000, rightMs()];
     const runAt = Math.ceil(program.clock.wallMs() + 600_000);
     const group = client.group("g", { from: "start" });
+
     const run = async () => {
       await producer.append("asks", { delayMs });
       await producer.append("knows", { delayMs });
@@ -179,6 +182,7 @@ describe("A producer with a wrong clock", () => {
       }
       return times;
     };
+
     const due = expect.closeTo(startMs + waitMs, -3);
     expect(await cluster.result(run())).toEqual([due, due, due, runAt]);
     expect(warnings).toEqual([expect.stringContaining(words)]);

@@ -31,6 +31,7 @@ describe.each(FAULTS)("If the leader is %s, a client that begins at %s", (what, 
     const { cluster, simulation } = rig;
     const failures: string[] = [];
     let step = 0;
+
     for (; ; step++) {
       const leader = await rig.lead("n1");
       const caller = rig.caller(...new Set([first, "n1", "n2", "n3"]));
@@ -40,6 +41,7 @@ describe.each(FAULTS)("If the leader is %s, a client that begins at %s", (what, 
       const strike = (): void => {
         repair = fault(simulation, leader);
       };
+
       link.observer = {
         sent(name) {
           if (messages.push(name) !== step + 1) return;
@@ -49,14 +51,17 @@ describe.each(FAULTS)("If the leader is %s, a client that begins at %s", (what, 
           simulation.time.plan(100, strike);
         },
       };
+
       await cluster
         .result(tryCall(rig, caller, call))
         .catch((thrown) => failures.push(`at ${messages[step]} (${step}): ${String(thrown)}`));
       caller.host.process.end();
       if (messages.length <= step) break;
+
       await cluster.until("the fault has begun", () => repair !== undefined);
       repair?.();
     }
+
     expect(failures).toEqual([]);
     expect(step).toBeGreaterThan(4);
   });

@@ -161,6 +161,7 @@ describe("A group's loop over arrays", () => {
       "append" | "batches",
       (...given: unknown[]) => unknown
     >;
+
     const mistakes: [string, () => unknown][] = [
       ["options of batches are 100", () => loose.batches(100)],
       ["maxRecords is 0", () => loose.batches({ maxRecords: 0 })],
@@ -179,6 +180,7 @@ describe("A group's loop over arrays", () => {
       ],
       ["not an array", () => loose.append(undefined, { commit: records })],
     ];
+
     for (const [message, mistake] of mistakes) {
       await expect(async () => mistake()).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",

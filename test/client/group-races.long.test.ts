@@ -53,9 +53,11 @@ describe("The active member", () => {
       cluster.start(name, async (client) => {
         for await (const _ of client.group("g", { leaseMs: 60_000 })) readers.push(name);
       }) as Program<void>;
+
     const active = member("active");
     await cluster.sleep(1000);
     member("waiting");
+
     for (const cutMs of [6000, 6700, 25_000]) {
       active.current.link.isCut = () => true;
       await cluster.sleep(cutMs);
@@ -63,9 +65,11 @@ describe("The active member", () => {
       await producer.append("a");
       await cluster.sleep(5000);
     }
+
     active.crash();
     await producer.append("a");
     await cluster.sleep(1000);
+
     expect(readers).toEqual(["active", "active", "active", "waiting"]);
   });
 });

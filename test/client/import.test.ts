@@ -91,6 +91,7 @@ describe("An import", () => {
   it("sends nothing to the next leader after a batch with an unknown outcome", async () => {
     n1.autoCommit = false;
     const refused = deferred<void>();
+
     async function* input() {
       const [first, ...rest] = numbers(3);
       yield first as Batch;
@@ -102,13 +103,16 @@ describe("An import", () => {
       };
       yield* rest;
     }
+
     const result = run(input());
     await refused.promise;
+
     n2.copyLog(n1, 1);
     n2.lead(2);
     n2.append({ payload: Buffer.from([0x0a, 0]), recordCount: 1, producer: undefined }, () => {});
     n2.logStartOffset = 1;
     n1.follow("n2", 2);
+
     expect(await result).toMatchObject({ error: { code: "OFFSET_TRIMMED" }, acknowledged: 0 });
     expect(n2.nextOffset).toBe(1);
   });
@@ -162,6 +166,7 @@ describe("An import", () => {
       return () => void timers.delete(due);
     };
     const expire = (due: () => void) => timers.delete(due) && due();
+
     n1.autoCommit = false;
     const acknowledged = deferred<void>();
     async function* input() {
@@ -171,6 +176,7 @@ describe("An import", () => {
       // Only the first one has reached the node.
       n1.commitAll();
     }
+
     const result = run(input(), {
       // No time passes, so the event loop gets no turn between the second batch and the commit.
       clock: { ...systemClock, nowMs: () => 0 },
@@ -180,9 +186,11 @@ describe("An import", () => {
     });
     await until(() => timers.size === 1);
     const [first] = timers;
+
     await acknowledged.promise;
     await until(() => n1.nextOffset === 2);
     expect(timers.has(first as () => void)).toBe(false);
+
     timers.forEach(expire);
     expect(await result).toMatchObject({ error: { code: "TIMEOUT" }, acknowledged: 1, unknown: 1 });
   });

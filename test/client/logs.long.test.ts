@@ -114,6 +114,7 @@ describe("A named log", () => {
     const orders = await client.logs.create("orders");
     await client.producer().append("stays");
     const { admin } = client;
+
     for (const options of ["orders", orders, { log: orders }] as never[]) {
       const calls = [
         () => admin.trim(1, options),
@@ -132,12 +133,14 @@ describe("A named log", () => {
         () => client.view().put("k", Buffer.from("v"), options),
         () => client.view().del("k", options),
       ];
+
       for (const call of calls) {
         await expect((async () => call())(), String(call)).rejects.toMatchObject({
           code: "INVALID_ARGUMENT",
         });
       }
     }
+
     expect(await client.offsets()).toEqual({ logStartOffset: 0, highWatermark: 1 });
   });
 
@@ -196,6 +199,7 @@ describe("A named log", () => {
     const orders = await client.logs.create("orders");
     const producer = orders.producer();
     await producer.append({ value: "old" });
+
     const ends: string[] = [];
     const read = (name: string, records: (log: typeof orders) => AsyncIterable<unknown>) =>
       cluster.start(name, async (own) => {
@@ -208,11 +212,14 @@ describe("A named log", () => {
     read("tail", (log) => log.tail());
     read("group", (log) => log.group("billing"));
     await cluster.until(() => ends.length === 2);
+
     await client.logs.delete("orders");
     await client.logs.create("orders");
     await cluster.append({ value: "new" }, { log: "orders" });
     await cluster.until(() => ends.length === 4);
+
     expect(ends).toEqual(["read", "read", "LOG_NOT_FOUND", "LOG_NOT_FOUND"]);
+
     const { id } = orders;
     for (const call of [
       () => producer.append({ value: "late" }),

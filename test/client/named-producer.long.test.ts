@@ -262,6 +262,7 @@ describe("An append that expects an offset", () => {
 
   it("lets only one of several programs write at an offset", async () => {
     const from = await end();
+
     const count = async (program: string) => {
       const producer = named(program);
       for (let mine = 0, nextOffset = from; mine < 20; ) {
@@ -277,7 +278,9 @@ describe("An append that expects an offset", () => {
         }
       }
     };
+
     await Promise.all(["one", "two", "three"].map(count));
+
     const values = await valuesFrom(from);
     expect(values).toEqual(values.map((_, at) => `${from + at}`));
     expect(values).toHaveLength(60);

@@ -10,6 +10,7 @@ it("Appends, tails and groups continue in order when the leader is paused", asyn
     endpoints: cluster.endpoints,
   });
   await using producer = client.producer<string>({ codec: codecs.text, batchRecords: 1 });
+
   const seen: string[] = [];
   const stop = new AbortController();
   const reading = (async () => {
@@ -17,6 +18,7 @@ it("Appends, tails and groups continue in order when the leader is paused", asyn
       seen.push(String(value));
     }
   })();
+
   const committed: string[] = [];
   const group = client.group("g", { codec: codecs.text, signal: stop.signal, autoCommit: false });
   const working = (async () => {
@@ -25,8 +27,10 @@ it("Appends, tails and groups continue in order when the leader is paused", asyn
       committed.push(String(record.value));
     }
   })();
+
   const appends = [producer.append({ value: "0" })];
   await appends[0];
+
   const { leader } = await client.admin.status();
   const paused = String(leader);
   await cluster.pause(paused);
@@ -34,9 +38,11 @@ it("Appends, tails and groups continue in order when the leader is paused", asyn
   const acks = await Promise.all(appends);
   await until(() => seen.length === 21 && committed.length === 21);
   await cluster.kill(paused);
+
   expect(acks.map(({ offset }) => offset)).toEqual(acks.map((_, i) => i));
   expect(seen).toEqual(acks.map((_, i) => `${i}`));
   expect(committed).toEqual(seen);
+
   stop.abort();
   await Promise.all([reading, working]);
 });

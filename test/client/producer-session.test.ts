@@ -132,6 +132,7 @@ describe("An append whose leader was lost", () => {
     n2.autoCommit = false;
     const second = producer.append({ value: "b" });
     await until(() => n1.nextOffset === 2);
+
     n2.copyLog(n1, 2);
     n2.lead(2);
     n2.append(
@@ -140,11 +141,13 @@ describe("An append whose leader was lost", () => {
     );
     n1.follow("n2", 2);
     await until(() => n2.waiting === 1);
+
     const n3 = cluster.node("n3");
     n3.copyLog(n1);
     n3.lead(3);
     n1.follow("n3", 3);
     n2.follow("n3", 3);
+
     expect(await second).toMatchObject({ offset: 1, term: 1 });
     expect(logOf(n3)).toEqual(["0:a", "1:b"]);
   });
@@ -158,17 +161,21 @@ describe("An append whose leader was lost", () => {
     n2.autoCommit = false;
     n2.lead(2);
     n1.follow("n2", 2);
+
     const second = producer.append({ value: "b" });
     await until(() => n2.nextOffset === 2);
+
     n1.term = 1;
     n1.leaderId = "n1";
     n1.refuseAppends = new Refusal("STORAGE_FULL", "the disk is nearly full");
     n2.follow("n1", 2);
     await turns(300);
+
     n3.copyLog(n2);
     n3.lead(3);
     n1.follow("n3", 3);
     n2.follow("n3", 3);
+
     expect(await second).toEqual({ offset: 1, term: 2, index: 4, duplicate: false });
     expect(logOf(n3)).toEqual(["0:a", "1:b"]);
   });
@@ -182,19 +189,23 @@ describe("An append whose leader was lost", () => {
         () => undefined,
       );
     }
+
     const append = producer.append({ value: "x" });
     await until(() => n1.nextOffset === 4);
+
     // The next leader has none of these entries: its log ends below the earlier barrier.
     n2.copyLog(n1, 1);
     n2.autoCommit = false;
     n2.lead(2);
     n1.follow("n2", 2);
     await until(() => n2.nextOffset === 1);
+
     const n3 = cluster.node("n3");
     n3.copyLog(n2);
     n3.lead(3);
     n1.follow("n3", 3);
     n2.follow("n3", 3);
+
     expect(await append).toMatchObject({ offset: 0, term: 2 });
     expect(logOf(n3)).toEqual(["0:x"]);
   });

@@ -229,6 +229,7 @@ describe("The buffer", () => {
     node.autoCommit = false;
     const appends: Promise<unknown>[] = [];
     while (producer.bufferedBytes < 3800) appends.push(producer.append({ value: "x".repeat(64) }));
+
     const refused = producer.append({ value: "x".repeat(256) });
     await expect(refused).rejects.toMatchObject({
       code: "BACKPRESSURE",
@@ -236,11 +237,13 @@ describe("The buffer", () => {
       retryable: true,
       hint: expect.stringContaining("drain()"),
     });
+
     await until(() => node.nextOffset === appends.length);
     let drained = false;
     const draining = producer.drain().then(() => (drained = true));
     await turns(50);
     expect(drained).toBe(false);
+
     node.commitAll();
     await draining;
     expect(producer.bufferedBytes).toBeLessThan(2048);

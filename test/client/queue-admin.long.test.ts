@@ -60,8 +60,10 @@ describe("The operator's calls for queues", () => {
   it("pause and change a queue, and refuse a change that would be misread", async () => {
     const { admin, cluster, untilFinished } = await start();
     const settings = { window: 7, rate: { jobs: 1, perMs: 3_600_000 } };
+
     await admin.pauseQueue("billing");
     await admin.changeQueue("billing", settings);
+
     const rates = [10, "10/s", false, {}, { jobs: 0, perMs: 0 }, { jobs: 1.5, perMs: 1 }];
     for (const wrong of [
       undefined,
@@ -74,9 +76,11 @@ describe("The operator's calls for queues", () => {
         code: "INVALID_ARGUMENT",
       });
     }
+
     await admin.retryJobs("billing", "parked");
     await cluster.sleep(1000);
     expect(await admin.queues()).toMatchObject([{ ...settings, paused: true, waiting: 2 }]);
+
     await admin.changeQueue("billing", { rate: null });
     await admin.resumeQueue("billing");
     await untilFinished(3);
@@ -94,6 +98,7 @@ describe("The operator's calls for queues", () => {
     const log = await (await cluster.connect()).logs.create("a");
     const { admin } = log;
     await log.producer().appendBatch([{ value: "x" }, { value: "y" }]);
+
     const failOnce = ({ attempt }: { attempt: number }): void => {
       if (attempt === 1) throw new Error("no address");
     };
@@ -101,14 +106,18 @@ describe("The operator's calls for queues", () => {
     const options = { maxAttempts: 1, onFailure: () => {}, signal: stop.signal };
     const worker = log.queue("q").work(failOnce, options);
     while ((await admin.queues())[0]?.parked !== 2);
+
     await admin.trim(1);
     const trimmed = { code: "OFFSET_TRIMMED", hint: expect.stringContaining("--lost") };
     await expect(admin.retryJobs("q", [0, 1])).rejects.toMatchObject(trimmed);
+
     expect(await admin.retryJobs("q", "parked")).toBe(1);
     while ((await admin.queues())[0]?.totals.finished !== 1);
     await expect(admin.retryJobs("q", "parked")).rejects.toMatchObject(trimmed);
+
     expect(await admin.dropJobs("q", "lost")).toBe(1);
     expect(await admin.queues()).toMatchObject([{ lag: 0, parked: 0 }]);
+
     stop.abort();
     await worker;
   });

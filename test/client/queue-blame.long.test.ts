@@ -104,10 +104,12 @@ it("finds the one of 64 jobs that kills its worker by halving, and does the othe
       },
       { concurrency: 64 },
     );
+
   for (let round = 0; round < 9; round++) {
     restart();
     await cluster.sleep(4000);
   }
+
   expect(await written(63)).toHaveLength(63);
   expect(attemptsOf(40).length).toBeLessThanOrEqual(8);
   expect((await bills.admin.describeQueue("billing")).jobs).toMatchObject([

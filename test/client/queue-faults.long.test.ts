@@ -129,6 +129,7 @@ describe("A leader that has not recovered the source yet", () => {
     start((job) => (job.offset === 0 ? never() : bill(job)), { concurrency: 2 });
     await cluster.until(() => runs.length === 1);
     const leader = await cluster.leader({ log: "bills" });
+
     const spy = vi.spyOn(LocalLog.prototype, "replica");
     onTestFinished(() => spy.mockRestore());
     spy.mockImplementation(function (this: LocalLog) {
@@ -136,14 +137,17 @@ describe("A leader that has not recovered the source yet", () => {
       if (!isRecovering && this.recoveredReplica !== undefined) return this.recoveredReplica;
       throw new LogError("UNAVAILABLE", "the log is being recovered");
     });
+
     await cluster.sleep(17_000);
     expect(await cluster.leader({ log: "bills" })).not.toBe(leader);
+
     // The old leader is the preferred one, but must not lead again until it can read the source
     // log.
     for (let seconds = 0; seconds < 30; seconds += 2) {
       await cluster.sleep(2000);
       expect(await cluster.leader({ log: "bills" })).not.toBe(leader);
     }
+
     spy.mockRestore();
     await cluster.until(async () => (await cluster.leader({ log: "bills" })) === leader);
     await order(["1"]);
@@ -220,6 +224,7 @@ describe("When the cluster stays away", () => {
         .catch((error: LogError) => error),
     ];
     await cluster.sleep(1000);
+
     cluster.kill("n1");
     ends.push(
       client
@@ -227,6 +232,7 @@ describe("When the cluster stays away", () => {
         .work(never)
         .catch((error: LogError) => error),
     );
+
     expect(
       (await Promise.all(ends)).map(
         (error) => /gave up after (\d+)\d{3} ms/.exec(String(error?.message))?.[1],
@@ -261,6 +267,7 @@ describe("A queue with order by key", () => {
     const { cluster, order, start, written } = await startRig({ seed });
     const jobs = byTier(150, 400);
     await order(keyed(jobs, 12));
+
     const handler = async (job: Job<string>) => {
       await cluster.sleep(cluster.random() * 300);
       if (cluster.random() < 0.1) throw new Error("bad luck");
@@ -268,10 +275,12 @@ describe("A queue with order by key", () => {
     };
     const options = { concurrency: 3, maxAttempts: 100, retryDelayMs: 20, leaseMs: 2000 };
     for (const _ of numbered(4)) start(handler, options, { order: "key", window: 50 });
+
     cluster.startFaults();
     await cluster.sleep(byTier(12_000, 30_000));
     await cluster.stopFaults();
     await written(jobs);
+
     const bills = await cluster.read({ log: "bills" });
     const byKey = <T extends { readonly key: unknown }>(records: readonly T[]) =>
       records.toSorted((a, b) => String(a.key).localeCompare(String(b.key)));

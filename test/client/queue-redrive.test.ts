@@ -32,15 +32,18 @@ describe("admin.redriveQueue", () => {
       headers,
       createTime: -1,
     });
+
     expect(await admin.redriveQueue("billing")).toEqual({
       redriven: 1,
       skipped: 0,
       missingLogs: 0,
     });
+
     await written(2, "dead");
     const [, again] = await cluster.read({ log: "orders" });
     expect(again).toMatchObject({ key: "k", value: null, createTime: -1 });
     expect([...(again?.headers ?? [])]).toEqual(kept.slice(1));
+
     expect(await admin.redriveQueue("billing")).toMatchObject({ redriven: 1, skipped: 1 });
   });
 

@@ -30,12 +30,14 @@ describe("Retention beside a queue", () => {
         (one) => one.nextOffset > one.baseOffset,
       );
     };
+
     for (const _ of numbered(10)) await order([LARGE]);
     expect(await oldest()).toMatchObject({
       baseOffset: 0,
       reason: "unprocessed",
       explanation: "no queue or group reads the log yet",
     });
+
     start((job) => (job.offset === 4 ? Promise.reject(new Error("no")) : bill(job)), {
       maxAttempts: 1,
     });
@@ -44,6 +46,7 @@ describe("Retention beside a queue", () => {
       baseOffset: 4,
       explanation: 'the queue "billing" of the log bills has not processed offset 4',
     });
+
     await orders.admin.trim(5);
     expect(await oldest()).toBeUndefined();
   });
@@ -56,9 +59,11 @@ describe("Retention beside a queue", () => {
     const appending = (async () => {
       while (!stop.signal.aborted) await order([LARGE]);
     })();
+
     for (const name of numbered(4)) {
       const before = (await orders.offsets()).highWatermark;
       await cluster.until(async () => (await orders.offsets()).logStartOffset > before);
+
       if (Number(name) % 2 === 0) {
         const queue = bills.queue(name, { source: "orders" });
         await queue.work(() => void queue.close());
@@ -74,6 +79,7 @@ describe("Retention beside a queue", () => {
         await bills.admin.forgetName("group", name);
       }
     }
+
     stop.abort();
     await appending;
   });

@@ -195,8 +195,10 @@ describe("A dead job", () => {
     const handler = (job: Job<string>) => {
       if (job.offset === 1) throw new Error(`failure ${job.attempt}\nwith details`);
     };
+
     start(handler, { maxAttempts: 3, retryDelayMs: 10, deadLetters: "dead" });
     await written(1, "dead");
+
     for await (const letter of dead.tail({ to: "end" })) {
       expect([Buffer.from(letter.key ?? ""), Buffer.from(letter.value ?? "")]).toEqual([
         key,
@@ -225,9 +227,11 @@ describe("A dead job", () => {
       { status: 500, code: "BUSY", token: "secret" },
       { token: "secret" },
     ];
+
     await order(numbered(thrown.length));
     start(({ offset }) => Promise.reject(thrown[offset]), { maxAttempts: 1, deadLetters: "dead" });
     await written(thrown.length, "dead");
+
     const letters = await cluster.read({ log: "dead" });
     expect(letters.map(({ headers }) => headers.get("balsa-error"))).toEqual([
       "undefined",
@@ -363,18 +367,22 @@ describe("A stopped worker", () => {
       const [client, stop] = [await cluster.connect(), new AbortController()];
       const queue = client.log("bills").queue("billing", { source: "orders", codec: codecs.text });
       let started = 0;
+
       const handler = async (job: Job<string>) => {
         started++;
         await cluster.sleep(1000);
         await client.producer().append("the client still works");
         return bill(job);
       };
+
       const working = queue.work(handler, { concurrency: 2, signal: stop.signal });
       await cluster.until(() => started === 2);
+
       if (how === "signal") stop.abort();
       await (how === "signal" ? working : (how === "queue" ? queue : client).close());
       expect((await values("bills")).toSorted()).toEqual(billsOf(2));
       await working;
+
       start(bill);
       await written(6);
       expect(runs.map(({ job }) => `${job.offset}/${job.attempt}`).join()).toBe("2/1,3/1,4/1,5/1");

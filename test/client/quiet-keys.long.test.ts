@@ -8,6 +8,7 @@ describe("a reader of a quiet key", () => {
     await using cluster = await createTestCluster(3, { seed, settings: { keyIndex: seed > 1 } });
     const client = await cluster.connect({ retry: { maxElapsedMs: 600_000 } });
     const selections = [{ key: "a1" }, { key: "b" }, { keyPrefix: "a" }, { key: "never" }];
+
     const reading = selections.map(async (selection) => {
       const offsets: number[] = [];
       for await (const { offset } of client.tail({ ...selection, to: RECORDS })) {
@@ -15,6 +16,7 @@ describe("a reader of a quiet key", () => {
       }
       return offsets;
     });
+
     cluster.startFaults(["kill", "power-loss", "pause", "network"]);
     const keys = Array.from(
       { length: RECORDS },
@@ -25,6 +27,7 @@ describe("a reader of a quiet key", () => {
       await cluster.sleep(cluster.random() * 100);
     }
     await cluster.stopFaults();
+
     const offsetsOf = (...wanted: string[]) =>
       [...keys.keys()].filter((at) => wanted.includes(keys[at] ?? ""));
     const expected = [offsetsOf("a1"), offsetsOf("b"), offsetsOf("a1", "a2"), []];

@@ -94,9 +94,11 @@ describe("The newest records of a key", () => {
           })),
         );
       }
+
       await client.admin.triggerSnapshot();
       await producer.appendBatch([{ key: "a", value: null }]);
       await cluster.sleep(2000);
+
       for (const key of ["a", "ab", "absent"]) {
         for (const to of ["end", 525] as const) {
           const history = await read({ key, to });

@@ -9,16 +9,19 @@ describe("requireKey and requireValue", () => {
     const codec = codecs.json<{ drink: string }>();
     await client.producer({ codec }).append({ key: "a", value: { drink: "tea" } });
     const seen: [key: string, drink: string][] = [];
+
     for (const records of [client.tail({ codec }), client.group("g", { codec })]) {
       for await (const record of records) {
         seen.push([requireKey(record), requireValue(record).drink]);
         break;
       }
     }
+
     for await (const change of client.view({ codec }).watch({ from: 0 })) {
       seen.push([requireKey(change), requireValue(change).drink]);
       break;
     }
+
     const stop = new AbortController();
     await client.queue("q", { codec }).work(
       (job) => {
@@ -27,6 +30,7 @@ describe("requireKey and requireValue", () => {
       },
       { signal: stop.signal },
     );
+
     expect(seen).toEqual(Array.from({ length: 4 }, () => ["a", "tea"]));
   });
 

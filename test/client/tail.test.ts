@@ -203,6 +203,7 @@ describe("Tail", () => {
       { key: "k", value: { n: 1 }, headers: { h: "v" } },
       { key: Buffer.from([0xff, 0xfe]), value: null },
     ]);
+
     const records = [];
     const tail = client.tail<{ n: number }>({
       codec: codecs.json<{ n: number }>(),
@@ -211,6 +212,7 @@ describe("Tail", () => {
     });
     for (const follower of cluster.nodes.slice(1)) follower.copyLog(n1);
     for await (const record of tail) records.push(record);
+
     expect(records[0]).toMatchObject({
       offset: 0,
       term: 1,

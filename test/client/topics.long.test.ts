@@ -97,6 +97,7 @@ describe("The handle of a topic", () => {
       await call(client.log(log));
       return report.mock.calls.some(([, mistake]) => mistake === "partitions");
     };
+
     const ofOne: readonly ((log: Log) => Promise<unknown>)[] = [
       (log) => log.producer().append({ key: "k", value: "v" }),
       (log) => log.view().put("k", Buffer.from("v")),
@@ -107,11 +108,13 @@ describe("The handle of a topic", () => {
       (log) => log.admin.preferLeaders([]),
       (log) => log.admin.seekGroup("g", "start", { kafka: true }),
     ];
+
     for (const call of ofOne) {
       expect([await warns("people", call), await warns("people@0", call)], call.toString()).toEqual(
         [true, false],
       );
     }
+
     const ofAll: typeof ofOne = [
       (log) => log.view().del("k"),
       (log) => log.admin.roll(),

@@ -269,6 +269,7 @@ describe("An unknown option", () => {
     const odd = js({ odd: 1 });
     const [producer, view, group] = [client.producer(), client.view(), client.group("g")];
     const commit = await first(group);
+
     const calls: Record<string, () => unknown> = {
       "producer()": () => client.producer(odd),
       "append()": () => producer.append({ key: "k", value: "" }, odd),
@@ -298,6 +299,7 @@ describe("An unknown option", () => {
       "createNode()": () => expect(createNode(odd)).rejects.toThrow("data-dir"),
       "connect()": () => expect(connect(odd)).rejects.toThrow("no endpoint"),
     };
+
     for (const [name, call] of Object.entries(calls)) {
       expect(await warningsOf(call)).toEqual([
         expect.stringContaining(`${name} ignores the option "odd"`),

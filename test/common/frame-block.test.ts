@@ -60,16 +60,19 @@ describe("a table of index entries", () => {
     const start = { ...block.frame(0).header, firstIndex: LogIndex(1), prevTerm: Term(0) };
     const segment = { ...start, prevChain: SEED };
     const [one, open] = [new IndexEntryTable(segment), new OpenSegment("0", segment)];
+
     for (const { header } of block.frames()) {
       const indexEntry = indexEntryOf(header, one.frameBytes);
       one.append(indexEntry, indexEntry.offset, indexEntry.length);
     }
     open.appendBlock(block, 0, 700);
     open.appendBlock(block, 700, block.count);
+
     const other = open.indexEntries;
     expect([other.count, other.frameBytes, other.nextOffset]).toEqual([
       ...[one.count, one.frameBytes, one.nextOffset],
     ]);
+
     const first = LogIndex(1000);
     const indexEntries = Buffer.from(other.encode(first, other.lastIndex, 1200));
     expect(indexEntries.equals(one.encode(first, one.lastIndex, 1200))).toBe(true);
@@ -77,6 +80,7 @@ describe("a table of index entries", () => {
       expect(isIndexEntryIntact(viewOf(indexEntries), at, indexEntrySeed(segment))).toBe(true);
     }
     expect(other.indexEntry(LogIndex(1025))).toEqual(one.indexEntry(LogIndex(1025)));
+
     other.cut(LogIndex(1025));
     expect(other.lastIndex).toBe(1024);
   });

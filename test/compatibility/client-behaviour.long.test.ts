@@ -128,6 +128,7 @@ describe("an encrypted log", () => {
     const file = join(folder, "keys");
     const writeKeys = (...digits: string[]) =>
       writeFileSync(file, digits.map((digit) => digit.repeat(64)).join("\n"), { mode: 0o600 });
+
     writeKeys("1");
     const { cluster, client } = await realNode({ settings: { "encryption.key.file": file } });
     const restartWith = async (...digits: string[]) => {
@@ -135,10 +136,12 @@ describe("an encrypted log", () => {
       writeKeys(...digits);
       await cluster.startAll(build.program);
     };
+
     await client.producer().append("old");
     const usedKeys = async () =>
       (await client.admin.segments()).segments.flatMap(({ keyIds }) => keyIds);
     const oldKey = await eventually("a key is in use", async () => (await usedKeys())[0]);
+
     await restartWith("1", "2");
     await eventually("only the new key is in use", async () => {
       await client.admin.roll();
@@ -147,8 +150,10 @@ describe("an encrypted log", () => {
       await client.producer().append("kept");
       return !(await usedKeys()).includes(oldKey);
     });
+
     await restartWith("2");
     await grow(cluster, client);
+
     expect(await valuesOf(client)).toEqual(["kept"]);
     expect(cluster.unexpectedExits()).toEqual([]);
   });

@@ -117,13 +117,16 @@ describe("A program that appends through its node", () => {
           "data-dir": join(directory, id),
         },
       });
+
     await using first = await member("n1");
     await using second = await member("n2");
     const append = (node: EmbeddedNode<number>, value: string) =>
       node.append({ value }, { timeoutMs: 120_000 });
     await append(first, "begin");
+
     const migration = failuresOf(1, () => append(first, "6500"));
     const others = [first, second].map((node) => failuresOf(50, () => append(node, "a")));
+
     expect(await Promise.all([migration, ...others])).toEqual([0, 0, 0]);
   });
 
@@ -190,6 +193,7 @@ describe("A state machine", () => {
         Object.assign(disk, { count: Number(String(await buffer(chunks))), position });
       },
     });
+
     const kept = { count: 0 };
     for (const [at, disk] of [kept, kept, { count: 0 }].entries()) {
       await using node = await start(onDisk(disk));
@@ -197,6 +201,7 @@ describe("A state machine", () => {
       await node.append({ value: "query" });
       await node.snapshot();
     }
+
     expect(failures).toEqual([]);
   });
 

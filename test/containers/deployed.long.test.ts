@@ -102,6 +102,7 @@ describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () =
       ([pod, environment]) =>
         [pod, { ...environment, BALSA_ACCESS_FILE: "/certs/access.yaml" }] as const,
     );
+
     // `check` requires certificates that stay valid for a month.
     const validity = validFor(365);
     for (const [pod] of pods) {
@@ -109,10 +110,12 @@ describe.runIf(await engineAnswers())("nodes with the settings of deploy/", () =
     }
     for (const name of ["writer", "reader"]) await authority.files(`balsa:client:${name}`);
     await authority.files("balsa:client:old", { validity: expired() });
+
     // These commands use the address of another machine.
     const there = `--endpoints ${hostOf("balsa-1")}:7101 --timeout 1m`;
     const as = (name: string) =>
       `${there} --tls-ca /certs/ca.crt --tls-cert /certs/${name}.crt --tls-key /certs/${name}.key`;
+
     await expectOf(new Map(pods), hostOf, [
       ["wait --for healthy --timeout 5m"],
       ["check"],

@@ -75,6 +75,7 @@ describe("A node inside a program", () => {
       voters: `n1=127.0.0.1:${a},n2=127.0.0.1:${b},n3=127.0.0.1:${c}`,
       clients: `n1=127.0.0.1:${d},n2=127.0.0.1:${e},n3=127.0.0.1:${f}`,
     };
+
     const machines = [new Sum(), new Sum(), new Sum()];
     const nodes = await Promise.all(
       machines.map((stateMachine, at) => {
@@ -82,10 +83,12 @@ describe("A node inside a program", () => {
         return createNode({ stateMachine, settings: { ...settings, ...own } });
       }),
     );
+
     try {
       expect(await nodes[0]?.append({ value: "1" })).toBe(1);
       expect(await nodes[1]?.append({ value: "10" })).toBe(11);
       expect(await nodes[2]?.append({ value: "100" })).toBe(111);
+
       await Promise.all(nodes.map((node) => node.readable()));
       expect(machines.map(({ sum }) => sum)).toEqual([111, 111, 111]);
     } finally {

@@ -111,6 +111,7 @@ describe("the bytes of a state machine", () => {
         return super.apply(record);
       }
     }
+
     {
       await using node = await start(new Wiping(), { snapshotEveryBytes: 700_000 });
       // The node does not copy a large frame when it is read.
@@ -121,6 +122,7 @@ describe("the bytes of a state machine", () => {
       await node.append({ value });
       await trimmed(node);
     }
+
     const counter = new Counter();
     await using node = await start(counter);
     await node.readable();

@@ -129,21 +129,25 @@ describe("a node inside a program", () => {
         },
         machine,
       );
+
     const all = await Promise.all([member(1), member(2), member(3)]);
     const [{ node, run, stateMachine }] = all;
     const readable = () => Promise.all(all.map((one) => one.node.readable()));
     await node.append({ value: "x" });
     await readable();
+
     const named = async () => {
       await readable();
       return (await run("check", "--json")).match(/n\d(?=: the state of its program differs)/g);
     };
+
     const namedAfterRestart = async (machine: Counter) => {
       await all[0].node.append({ value: "later" });
       await running.splice(running.indexOf(all[0].node), 1)[0]?.close();
       all[0] = await member(1, machine);
       return named();
     };
+
     const namedUnder = async (leader: string) => {
       // A new leader refuses to hand over to a follower that has not answered it yet.
       await eventually(`${leader} leads`, async () =>
@@ -152,11 +156,13 @@ describe("a node inside a program", () => {
       expect(await run("snapshot", "trigger")).toContain(`${leader} freed`);
       return named();
     };
+
     stateMachine.count++;
     for (const leader of ["n1", "n2"]) {
       expect(await namedUnder(leader)).toEqual(["n1"]);
       expect(await namedAfterRestart(stateMachine)).toEqual(["n1"]);
     }
+
     stateMachine.count--;
     expect(await namedUnder("n2")).toBeNull();
     expect(await namedAfterRestart(stateMachine)).toBeNull();

@@ -73,11 +73,13 @@ describe("A replicated state machine", () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
       const cluster = await journals(seed);
       const results = new Map<string, number>();
+
       await Promise.all([
         keepAppending(cluster, "a", results),
         keepAppending(cluster, "b", results),
         keepBreaking(cluster, seed),
       ]);
+
       const states: string[][] = [];
       for (const node of cluster.nodes) {
         await cluster.node(node).readable();
@@ -85,12 +87,14 @@ describe("A replicated state machine", () => {
         states.push(stateMachine.values);
         restored += stateMachine.restored;
       }
+
       const [values = []] = states;
       expect(states, `seed ${seed}`).toEqual([values, values, values]);
       expect(new Set(values).size, `seed ${seed}`).toBe(values.length);
       for (const [value, result] of results) expect(values[result - 1], `seed ${seed}`).toBe(value);
       expect(results.size, `seed ${seed}`).toBeGreaterThan(20);
     }
+
     expect(restored).toBeGreaterThan(0);
   });
 

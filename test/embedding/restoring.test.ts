@@ -67,6 +67,7 @@ describe("A restore", () => {
       await cluster.agreed();
     };
     await save();
+
     const gate = deferred<void>();
     let begun = 0;
     const slow = journal({
@@ -78,12 +79,14 @@ describe("A restore", () => {
         this.restore(Buffer.concat(all));
       },
     });
+
     const state = await start(slow, follower);
     await save();
     await save();
     await expect(run(state.readable({ timeoutMs: 3000 }))).rejects.toThrow(
       "restoreChunks() has not",
     );
+
     gate.resolve();
     await run(state.readable());
     expect([begun, slow.values]).toEqual([1, source.values]);

@@ -10,6 +10,7 @@ describe("A snapshot in chunks", () => {
     const { cluster, logOf, run, start } = await stateCluster();
     const gate = deferred<void>();
     let isFrozen = false;
+
     const state = await start(
       journal({
         async *snapshot() {
@@ -23,13 +24,16 @@ describe("A snapshot in chunks", () => {
         },
       }),
     );
+
     await run(state.append({ value: LONG }));
     const saved = state.snapshot();
     await cluster.until("the view is frozen", () => isFrozen);
     expect(await run(state.append({ value: "b" }))).toBe(2);
+
     gate.resolve();
     expect(await run(saved)).toEqual({ offset: 1, bytes: 3004 });
     expect(logOf().status().logStartOffset).toBe(1);
+
     const next = journal();
     await run((await start(next)).readable());
     expect(next).toMatchObject({ values: [LONG, "b"], restored: 1, position: undefined });
@@ -108,13 +112,16 @@ describe("A snapshot in chunks", () => {
         },
       }),
     );
+
     const failed = state.snapshot().catch((thrown: unknown) => thrown);
     await cluster.until("the view is frozen", () => views === 1);
+
     if (code === "CLOSED") await run(state.close());
     else {
       await run(logOf().replica().transfer.request(follower));
       await cluster.until("the view is released", () => views === 0);
     }
+
     expect(await failed).toMatchObject({ code });
     expect([views, warnings]).toEqual([0, []]);
   });

@@ -244,6 +244,7 @@ describe("A cluster of streaming machines and machines on disk, under faults,", 
       stateMachine: (name) => new (onDisk.includes(name) ? OnDisk : Streaming)(world, name),
     });
     const run = new Run(cluster, world);
+
     await Promise.all([
       run.keepAppending("a"),
       run.keepAppending("b"),
@@ -251,6 +252,7 @@ describe("A cluster of streaming machines and machines on disk, under faults,", 
       run.keepSaving(),
       run.keepBreaking(),
     ]);
+
     const nodes = cluster.nodes.map((name) => cluster.node(name));
     for (const node of nodes) await node.readable();
     for (const node of nodes) {
@@ -261,6 +263,7 @@ describe("A cluster of streaming machines and machines on disk, under faults,", 
       run.results.set(node.nodeId, await node.append({ value: node.nodeId }));
     }
     for (const node of nodes) await node.readable();
+
     const { values } = cluster.node("n1").stateMachine;
     for (const { stateMachine } of nodes) expect(stateMachine.values).toEqual(values);
     expect(new Set(values).size).toBe(values.length);

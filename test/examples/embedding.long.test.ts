@@ -41,11 +41,13 @@ describe("The examples of nodes inside a program", () => {
     const start = (id: string) =>
       new Dialogue([`${PROGRAMS}/8-state-machine.js`, cluster.node(id).configPath]);
     const nodes = new Map(cluster.nodes.map(({ nodeId }) => [nodeId, start(nodeId)]));
+
     try {
       let balance = 0;
       for (const node of nodes.values()) {
         expect(await node.ask("alice 5")).toBe(String((balance += 5)));
       }
+
       await using client = await connect({ endpoints: cluster.endpoints });
       const leader = await eventually(
         "a node leads",
@@ -55,8 +57,10 @@ describe("The examples of nodes inside a program", () => {
       for (const [id, node] of nodes) {
         if (id !== leader) expect(await node.ask("alice 1")).toBe(String(++balance));
       }
+
       nodes.set(leader, start(leader));
       expect(await nodes.get(leader)?.ask("alice")).toBe(String(balance));
+
       await Promise.all([...nodes.values()].map((node) => node.end()));
       expect([...nodes.values()].map(({ process: { exitCode } }) => exitCode)).toEqual([0, 0, 0]);
     } finally {

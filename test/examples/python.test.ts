@@ -109,16 +109,19 @@ describe("A Python example", () => {
     const words = [`${ROOT}docs/examples/4-worker.py`, ...cluster.endpoints];
     const env = { ...process.env, PYTHONPATH: `${ROOT}proto` };
     const worker = spawn(`${directory}/.venv/bin/python`, words, { env });
+
     let output = "";
     for (const stream of [worker.stdout, worker.stderr]) {
       stream.on("data", (text) => (output += text));
     }
+
     const reaches = (finished: number) =>
       eventually(`${finished} finished jobs and a parked one`, async () => {
         expect(worker.exitCode, output).toBeNull();
         const [queue] = await client.admin.queues();
         return queue?.totals.finished === finished && queue.parked === 1;
       });
+
     try {
       await client.producer().appendBatch(["3", "four", "5"]);
       await reaches(2);
@@ -128,6 +131,7 @@ describe("A Python example", () => {
     } finally {
       worker.kill("SIGKILL");
     }
+
     await once(worker, "close");
     expect(output).toBe("3 squared is 9\n5 squared is 25\n6 squared is 36\n");
     const { jobs } = await client.admin.describeQueue("squares");

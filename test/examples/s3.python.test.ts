@@ -87,6 +87,7 @@ describe("A cluster with an S3 bucket", () => {
         "log.local.retention.bytes": "512KiB",
       },
     });
+
     const input = join(directory, "input");
     const lines = writeNumberedLines(input, byTier(2, 4) << 20);
     await appendFileTo(cluster, input);
@@ -95,6 +96,7 @@ describe("A cluster with an S3 bucket", () => {
       const members = (await membersOf(cluster)).filter((one) => one.highWatermark === lines);
       return members.length === size && members.every(({ segments }) => segments.length < 6);
     });
+
     for (const id of cluster.nodeIds) {
       const { records } = await copyOf(cluster, id);
       expect([id, records.length]).toEqual([id, lines]);

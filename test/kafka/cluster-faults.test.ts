@@ -22,8 +22,10 @@ describe("the coordinator of Kafka groups", () => {
     const log = cluster.host(await cluster.leaderOf("orders")).node?.find(id) as LogApi;
     if (log.nodeId !== other) await cluster.result(log.replica().transfer.request(other));
     await cluster.leaderOf("orders", coordinator);
+
     cluster.simulation.network.cut(coordinator, other);
     cluster.simulation.network.cut(other, coordinator);
+
     const commit = async () => {
       const member = new GroupMember(cluster.connect(await cluster.leaderOf()));
       return (await cluster.result(member.commit({ orders: 0 })))[0];
@@ -33,6 +35,7 @@ describe("the coordinator of Kafka groups", () => {
       await cluster.simulation.runFor(500);
       errors.push(await commit());
     }
+
     expect(errors.at(-1)).toBe("NONE");
     expect(await cluster.leaderOf()).not.toBe(coordinator);
   });

@@ -123,6 +123,7 @@ describe("the settings of a new topic", () => {
         "cleanup.policy=compact min.cleanable.dirty.ratio=0.0001 max.compaction.lag.ms=10000",
       ],
     ] as const;
+
     for (const [at, [given, shown]] of cases.entries()) {
       const admin = adminOf(cluster, await cluster.leaderOf(), `t${at}`);
       expect(await admin.create(given), given).toBe("NONE");
@@ -245,6 +246,7 @@ describe("a change of settings", () => {
       ["remote.storage.enable=true", /^INVALID_CONFIG.*no remote storage/],
       ["retention.ms=6", /^INVALID_REQUEST.*twice/],
     ] as const;
+
     for (const validateOnly of [true, false]) {
       for (const [text, error] of cases) {
         expect(await admin.alter(`retention.ms=5 ${text}`, OPERATION.set, validateOnly)).toMatch(
@@ -252,12 +254,15 @@ describe("a change of settings", () => {
         );
       }
     }
+
     expect(await admin.alter("retention.ms=5", OPERATION.append)).toMatch("not a list");
     expect(await admin.alter("retention.ms=5", 4)).toMatch("unknown operation");
     expect(await admin.alter("retention.ms=5", OPERATION.set, true)).toBe("NONE");
+
     const stranger = adminOf(cluster, other, "t", ["read:*", "append:*", "admin:u"]);
     expect(await stranger.replace("retention.ms=5")).toBe("TOPIC_AUTHORIZATION_FAILED");
     expect(await adminOf(cluster, other, "u").replace("")).toBe("UNKNOWN_TOPIC_OR_PARTITION");
+
     expect(await admin.own()).toBe("");
   });
 

@@ -107,6 +107,7 @@ describe("Fetch", () => {
     const { cluster, caller, write, fetch } = await started();
     await write("a");
     await write("b");
+
     const { reader } = (await cluster.leadingLog()).replica();
     const read = reader.read.bind(reader);
     let removed = 0;
@@ -115,9 +116,11 @@ describe("Fetch", () => {
       const run = { ...found.run, chunks: [], byteLength: 0 };
       return from === removed ? { ...found, run, nextOffset: Offset(from + 1) } : found;
     });
+
     expect((await fetch(0)).batches).toMatchObject([{ baseOffset: 1, nextOffset: 2 }]);
     removed = 1;
     expect((await fetch(1)).batches).toMatchObject([{ nextOffset: 2, records: [] }]);
+
     // kafka-go asks with version 10, and goes back to offset 1 if the batch has no body.
     const topics = [{ name: "default", partitions: [{ index: 0, offset: 1, maxBytes: 1000 }] }];
     const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1000, topics };
@@ -156,14 +159,17 @@ describe("A request for several partitions", () => {
     const { catalogue } = await cluster.leader();
     await cluster.result(catalogue.create("orders", {}, { partitions: indexes.length }));
     await cluster.simulation.runFor(5000);
+
     const leaders: string[] = [];
     for (const index of indexes) {
       leaders.push(await cluster.leaderOf(partitionName("orders", index)));
     }
+
     const caller = cluster.connect(leaders[0] ?? "");
     const led = indexes.filter((index) => leaders[index] === leaders[0]);
     expect(led.length).toBeGreaterThan(1);
     expect(led).not.toEqual(indexes);
+
     const asking = <T>(some: number[], fields: T) => [
       { name: "orders", partitions: some.map((index) => ({ index, ...fields })) },
     ];
@@ -172,6 +178,7 @@ describe("A request for several partitions", () => {
       const topics = asking(some, { records: batchOf(["a"]) });
       await cluster.result(caller.call(PRODUCE, { transactionalId: null, acks: -1, topics }));
     }
+
     const topics = asking(indexes, { offset: 1, maxBytes: 1000 });
     for (const turn of [...led, ...led]) {
       const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 100, topics };

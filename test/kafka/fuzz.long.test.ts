@@ -159,6 +159,7 @@ describe("a node that gets random requests", () => {
     const term = termOf();
     const random = seededRandom(SEED);
     const mutations = fc.sample(mutation, rounds(4) * CALLS.length);
+
     for (const [round, mutate] of mutations.entries()) {
       const { api, version } = CALLS[round % CALLS.length] as (typeof CALLS)[number];
       const request = inventValue(api.request, version, random) as { acks?: number };
@@ -166,6 +167,7 @@ describe("a node that gets random requests", () => {
       const changed = framed((writer) => writer.put(mutate(bytes.subarray(4))));
       await send(cluster, leader, changed, 100);
       if (api === PRODUCE && request.acks === 0) continue;
+
       const what = `FUZZ_SEED=${SEED}: ${api.name} ${version} ${JSON.stringify(request)}`;
       const outcome = await send(cluster, leader, bytes, TIMEOUT_MS);
       expect(outcome, what).not.toBe("closed");
@@ -173,6 +175,7 @@ describe("a node that gets random requests", () => {
         expect(decodeResponse(api, version, outcome).correlationId, what).toBe(round);
       }
     }
+
     const offset = await cluster.result(produce(cluster.connect(leader), batchOf(["last"])));
     expect(offset).toBeTypeOf("number");
     expect(termOf()).toBe(term);

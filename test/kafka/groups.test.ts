@@ -216,6 +216,7 @@ describe("Kafka groups", () => {
     const [one, caller] = [member(), connect()];
     await run(one.join());
     await run(one.commit({ default: 1 }));
+
     const request = { groups: ["billing", "nobody", "billing"], asksOperations: true };
     const described = async () => (await run(caller.call(DESCRIBE_GROUPS, request))).groups;
     const deleted = async () =>
@@ -224,10 +225,12 @@ describe("Kafka groups", () => {
       (await run(caller.call(LIST_GROUPS, { states, types: ["Classic"] }))).groups;
     const members = [{ memberId: one.claim.memberId, assignment: Buffer.from("work") }];
     const stable = { state: "Stable", protocol: "range", members, operations: 0b1_0100_1000 };
+
     expect(await listed("Empty")).toEqual([]);
     expect(await listed("STABLE", "Dead")).toMatchObject([{ state: "Stable" }]);
     expect(await described()).toMatchObject([stable, { state: "Dead" }]);
     expect(await deleted()).toEqual(["NON_EMPTY_GROUP", "GROUP_ID_NOT_FOUND"]);
+
     await run(one.leave());
     expect(await described()).toMatchObject([{ state: "Empty" }, { state: "Dead" }]);
     expect(await listed("Empty")).toMatchObject([{ group: "billing", protocolType: "consumer" }]);
@@ -240,11 +243,14 @@ describe("Kafka groups", () => {
     await cluster.createTopic("orders");
     const denied = "GROUP_AUTHORIZATION_FAILED";
     const [owner, stranger] = [member("g", ["read:orders"]), member("g", ["read"])];
+
     expect(await run(member("g", ["inspect:orders"]).join(["orders"]))).toBe(denied);
     expect(await run(member("none yet", ["read:shop-*"]).join([]))).toBe("NONE");
+
     await run(owner.join(["orders"]));
     const errors = await run(owner.commit({ orders: 1, default: 1 }));
     expect(errors).toEqual(["NONE", "TOPIC_AUTHORIZATION_FAILED"]);
+
     expect(await run(stranger.join())).toBe(denied);
     stranger.claim = owner.claim;
     expect(await run(stranger.leave())).toBe(denied);
@@ -252,11 +258,13 @@ describe("Kafka groups", () => {
     expect(
       (await run(stranger.caller.call(LIST_GROUPS, { states: [], types: [] }))).groups,
     ).toHaveLength(1);
+
     const groups = ["g"];
     const described = await run(
       stranger.caller.call(DESCRIBE_GROUPS, { groups, asksOperations: false }),
     );
     expect(described.groups).toMatchObject([{ error: denied, members: [] }]);
+
     await run(owner.leave());
     const deleteAs = async (right: string) =>
       (await run(connect([right]).call(DELETE_GROUPS, { groups }))).groups[0]?.error;
@@ -329,6 +337,7 @@ describe("Kafka groups", () => {
     const id = await cluster.createTopic("orders");
     await run(member().commit({ orders: 1 }));
     await run(node.catalogue.delete(id));
+
     const timers = new Set<() => void>();
     const after = (_delayMs: number, fire: () => void) => {
       timers.add(fire);
@@ -337,11 +346,13 @@ describe("Kafka groups", () => {
     const clock = { nowMs: () => 0, wallMs: () => 0 };
     const scheduler = { after, defer: queueMicrotask };
     const coordination = new Coordination({ node, clock, scheduler, random: seededRandom(1) });
+
     const [sweep] = timers;
     timers.clear();
     sweep?.();
     expect((await run(kafkaGroups.all())).size).toBe(0);
     expect(timers.size).toBe(1);
+
     coordination.close();
     expect(timers.size).toBe(0);
   });
@@ -349,40 +360,48 @@ describe("Kafka groups", () => {
   it("have places of their own, which expired groups and deleted logs give up", async () => {
     const { cluster, log, member, run, kafkaGroups } = await started();
     const id = await cluster.createTopic("orders");
+
     // Fake the leader's count of positions, which is much faster than filling the table.
     const positions = MAX_KAFKA_POSITIONS * NEW_GROUPS_SHARE - 302;
     const { proposals, state } = (await cluster.leader()).defaultLog.replica();
     for (const { kafkaUsage } of [proposals.admission.cursors, state.cursors]) {
       kafkaUsage.sources.set("others", { positions, nameBytes: 0 });
     }
+
     const logs = Array.from({ length: 300 }, (_, at) => `${at + 9}-${"0".repeat(16)}`);
     // These logs do not exist, so the step in which they confirm their settings is skipped.
     using holding = vi.spyOn(StoredConsumers.prototype, "whileHeld");
     holding.mockImplementationOnce((_, change) => change([]));
     await run(kafkaGroups.commit("wide", new Map(logs.map((source) => [source, 1]))));
     await run(kafkaGroups.commit("g7", new Map([["", 1]])));
+
     const errors = await run(member().commit({ orders: 1, default: 1 }));
     expect(errors).toEqual(["NONE", "INVALID_COMMIT_OFFSET_SIZE"]);
     const [used] = (await cluster.leader()).metrics(["balsa_kafka_positions"]);
     expect(used?.samples).toMatchObject([{ value: 1 }]);
+
     // A new group is refused before it reads, but a group that has a position can still commit.
     expect(await run(member("late").offsets(["default"]))).toEqual({
       default: "INVALID_COMMIT_OFFSET_SIZE",
     });
     expect(await run(member("g7").commit({ orders: 1 }))).toEqual(["NONE"]);
+
     await run(log.replica().cursors.open("group", "g1"));
     await run((await cluster.leader()).catalogue.delete(id));
     await run(kafkaGroups.expire([]));
     expect([...(await run(kafkaGroups.all())).keys()]).toEqual(["wide", "g7"]);
+
     // Only while the nodes are down does a shift of their clocks count as time that has passed.
     const { simulation } = cluster;
     for (const host of simulation.hosts) simulation.kill(host);
     simulation.shiftClocks(simulation.hosts, 8 * DAY_MS);
     for (const host of simulation.hosts) simulation.start(host);
     await simulation.runFor(15_000);
+
     const { cursors } = (await cluster.leadingLog()).replica();
     await run(cursors.kafkaGroups.expire([], false));
     expect((await run(cursors.kafkaGroups.all())).size).toBe(2);
+
     // A group that only reads its positions counts as used.
     await run(cursors.kafkaGroups.positions("g7"));
     await run(cursors.kafkaGroups.expire([]));

@@ -141,6 +141,7 @@ describe("The index of times", () => {
     const random = seededRandom(1);
     const times: (number | undefined)[] = [];
     let reads = 0;
+
     const read = (offset: number) => {
       reads++;
       const timestamp = times[offset];
@@ -151,10 +152,12 @@ describe("The index of times", () => {
     const index = new TimeIndex();
     const firstAt = (time: number) =>
       times.findIndex((one = -1, offset) => offset >= log.start && one >= time);
+
     for (let round = 0; round < 50; round++) {
       for (let i = 0; i < 60; i++) log.end = times.push(randomInteger(random, 0, log.end));
       for (let i = 0; i < 10; i++) times[randomInteger(random, 0, log.end - 1)] = undefined;
       log.start += randomInteger(random, 0, 10);
+
       const time = randomInteger(random, 0, log.end);
       const [first, highest] = await Promise.all([index.firstAt(log, time), index.highest(log)]);
       expect(first?.offset ?? -1).toBe(firstAt(time));
@@ -163,6 +166,7 @@ describe("The index of times", () => {
       if (round % 5 === 0) times[firstAt(max)] = undefined;
       expect(index.size).toBeLessThanOrEqual(MAX_TIME_RANGES);
     }
+
     reads = 0;
     await index.firstAt(log, 2000);
     expect(reads).toBeLessThan(50);

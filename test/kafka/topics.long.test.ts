@@ -116,12 +116,14 @@ describe("CreateTopics", () => {
       [topicOf("a", { "min.insync.replicas": "3" }), "INVALID_CONFIG", "always 2"],
       [topicOf("a", { "message.timestamp.type": "Now" }), "INVALID_CONFIG", "LogAppendTime"],
     ];
+
     const topics = cases.map(([topic]) => topic);
     for (const validateOnly of [true, false]) {
       expect(await admin.create(topics, validateOnly)).toMatchObject(
         cases.map(([, error, text]) => ({ error, message: expect.stringContaining(text) })),
       );
     }
+
     expect(await admin.create([a], true)).toMatchObject([{ error: "NONE" }]);
     const many = await admin.create(Array.from({ length: 300 }, () => a));
     expect(new Set(many.map(({ error }) => error))).toEqual(new Set(["POLICY_VIOLATION"]));

@@ -233,14 +233,17 @@ it("serves the student's run at the moment of the damage, until Ctrl-C", async (
   const words = ["watch", "commit", "--port", "0", "--dir", folder];
   const child = spawn(process.execPath, [LAB, ...words], { stdio: ["ignore", "pipe", "ignore"] });
   const exited = once(child, "exit");
+
   try {
     const [line] = await Promise.race([once(createInterface(child.stdout), "line"), exited]);
     const { hash, origin } = new URL(line);
     const { source, rule, entry, atMs = 0 } = parseAddress(hash);
+
     expect(source).toBe("recording");
     expect(rule).toMatch(/^Order \d+ is lost: n1 acknowledged it/);
     expect(rule).toMatch(/your storedOnMajority\(\[ .* \]\) returned \d+; expected \d+/);
     expect(entry?.index).toBeGreaterThan(0);
+
     const authorization = `Bearer ${new URLSearchParams(hash.slice(1)).get("token")}`;
     const scene = await (await fetch(`${origin}/scene`, { headers: { authorization } })).text();
     const [head, ...records] = scene

@@ -46,6 +46,7 @@ describe("a lone node", () => {
   it("serves lin-kv with any JSON as key or value", async () => {
     const of = (type: string, fields: object, msgId: number) =>
       request("c1", { type, msg_id: msgId, ...fields });
+
     const said = await speak([
       INIT,
       of("read", { key: 1 }, 1),
@@ -57,6 +58,7 @@ describe("a lone node", () => {
       of("read", { key: 1 }, 7),
       of("cas", { key: 2, from: 0, to: 1 }, 8),
     ]);
+
     expect(answersTo(said, "c1")).toEqual([
       { type: "error", code: 20, text: "there is no key 1" },
       { type: "write_ok" },
@@ -72,6 +74,7 @@ describe("a lone node", () => {
   it("serves kafka with a log and a committed offset for each key", async () => {
     const of = (type: string, fields: object, msgId: number) =>
       request("c1", { type, msg_id: msgId, ...fields });
+
     const said = await speak([
       INIT,
       of("send", { key: "a", msg: 9 }, 1),
@@ -82,6 +85,7 @@ describe("a lone node", () => {
       of("commit_offsets", { offsets: { a: 0 } }, 6),
       of("list_committed_offsets", { keys: ["a", "b"] }, 7),
     ]);
+
     expect(answersTo(said, "c1")).toEqual([
       { type: "send_ok", offset: 0 },
       { type: "send_ok", offset: 0 },
@@ -239,10 +243,12 @@ describe("a node that finds no others", () => {
     const running = new RunningBalsa(["maelstrom", "--log-format", "json"]);
     running.child.stdin?.write(`${request("c0", init)}\n`);
     await running.says("init_ok");
+
     const append = (client: number) => {
       const fields = { type: "log_append", msg_id: 100 + client, value: 1 };
       running.child.stdin?.write(`${request(`c${client}`, fields)}\n`);
     };
+
     // The segment exercise has one order for all clients: each waits for those before it.
     for (let client = 0; client < 8; client++) append(client);
     await running.says('"in_reply_to":100,');
@@ -250,6 +256,7 @@ describe("a node that finds no others", () => {
     await running.says('"in_reply_to":108,');
     running.child.stdin?.end();
     const { stdout, stderr } = await running.finished;
+
     expect(stdout.toString().match(/"code":(0|11),/g)).toHaveLength(9);
     // The last request was sent at the first answer: no other has waited as long again.
     expect(

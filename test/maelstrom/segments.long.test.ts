@@ -64,13 +64,16 @@ describe("the segment exercise", () => {
       const values = Array.from({ length: 60 }, (_, at) => `value ${at}`);
       const script = [INIT, config(bytes), ...values.map(append), info, read(0, 1000), read(58, 1)];
       const answers = answersTo(await speak(script), "c1");
+
       const appended = answers.slice(1, 1 + values.length);
       expect(appended).toEqual(values.map((_, offset) => ({ type: "log_append_ok", offset })));
+
       const [shown, all, one] = answers.slice(1 + values.length);
       const segments = segmentsIn(shown);
       const active = segments.at(-1);
       expect(segments.length).toBeGreaterThan(60 / (bytes / 100) / 2);
       expect(shown?.["active_segment"]).toBe(active?.file);
+
       let next = 0;
       for (const segment of segments) {
         expect(segment.start_offset).toBe(next);
@@ -81,6 +84,7 @@ describe("the segment exercise", () => {
         next = segment.end_offset;
       }
       expect(next).toBe(60);
+
       const records = values.map((value, offset) => ({ offset, value }));
       expect(all).toEqual({ type: "log_read_ok", records });
       expect(one).toEqual({ type: "log_read_ok", records: [records[58]] });
@@ -157,6 +161,7 @@ describe("the segment exercise with --exercise", () => {
 describe("the segment exercise on three nodes", () => {
   it("works on any node, and seals the same segments on all", async () => {
     await using bench = await Workbench.start(["n1", "n2", "n3"]);
+
     const ask = async (node: string, body: Body): Promise<Body> => {
       let answer: Body | undefined;
       await eventually(`${node} answers ${JSON.stringify(body)}`, async () => {
@@ -167,15 +172,18 @@ describe("the segment exercise on three nodes", () => {
     };
     const append = async (node: string, value: string) =>
       Number((await ask(node, { type: "log_append", value }))["offset"]);
+
     for (const [at, node] of bench.nodeIds.entries()) {
       const size = { max_segment_bytes: 512 + at };
       const answer = await ask(node, { type: "wal_segment_config", ...size });
       expect(answer).toMatchObject({ type: "wal_segment_config_ok", ...size });
       expect(await append(node, `of ${node}`)).toBe(at);
     }
+
     for (let at = 3; at < 24; at++) {
       expect(await append(bench.nodeIds[at % 3] ?? "", `value ${at}`)).toBe(at);
     }
+
     const segments = (node: string) => ask(node, { type: "wal_segment_info" }).then(segmentsIn);
     const first = await segments("n1");
     expect(first.length).toBeGreaterThan(5);
@@ -184,6 +192,7 @@ describe("the segment exercise on three nodes", () => {
         return JSON.stringify(await segments(node)) === JSON.stringify(first);
       });
     }
+
     expect(bench.misbehaviour).toEqual([]);
   });
 });

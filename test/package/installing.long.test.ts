@@ -211,24 +211,29 @@ describe("a project with the package of a checkout that was not built", () => {
       const path = join(installed, "cluster", `${name}.yaml`);
       await writeFile(path, withFreePorts(readFileSync(path, "utf8")));
     }
+
     const blocks = blocksOf("docs/guide/shipping-logs.md");
     const program = blocks.find(({ text }) => text.includes("balsa/pino"))?.text ?? "";
     await writeFile(join(project, "app.mjs"), withFreePorts(program));
     const here = newFolder("some where");
     const balsa = (...words: readonly string[]) =>
       execFileSync(join(installed, "bin", "balsa"), words, { cwd: here, encoding: "utf8" });
+
     const started = balsa("cluster", "up", "--detach");
     try {
       expect(started).toContain(`export PATH=${join(installed, "bin")}:$PATH`);
       expect(started).toMatch(/^kafka +(127\.0\.0\.1:\d+,?){3}$/m);
+
       balsa("append", "hello");
       expect(balsa("tail", "-o", "start", "-e")).toBe("hello\n");
+
       balsa("log", "create", "app");
       await run(project, "node", "app.mjs");
       expect(balsa("tail", "--log", "app", "-e", "-o", "start")).toContain('"msg":"order placed"');
     } finally {
       balsa("cluster", "down");
     }
+
     expect(readdirSync(join(here, "data")).toSorted()).toEqual([
       ...[".gitignore", "last-run.json", "n1", "n2", "n3", "supervisor.log"],
     ]);

@@ -106,6 +106,7 @@ describe("every call", () => {
       const name = path.slice(path.lastIndexOf("/") + 1);
       const need = Object.keys(EXPECTED).find((right) => EXPECTED[right]?.includes(name));
       expect(need, "add the call to EXPECTED").toBeDefined();
+
       for (const rights of subsets) {
         const access = accessWith({
           clients: new Map([["alice", rights]]),
@@ -113,6 +114,7 @@ describe("every call", () => {
         });
         const allowed = rights.some((right) => allowsKind(right, need));
         const asked = [callOf(path, { caller: client("alice") }), callOf(path, { bearer: "t" })];
+
         for (const call of asked) {
           const refusal = access.refusal(call);
           expect(refusal === undefined, `${name} with ${rights.join()}`).toBe(allowed);
@@ -300,6 +302,7 @@ describe("the clients' port", () => {
     const tokens = [token("ops", ["admin"]), token("ci", ["append"])];
     const service = await serve(accessWith({ tokens }, log));
     const method = { ...adminService().Trim, requestSerialize: () => Buffer.from("garbage") };
+
     const trimAs = async (name: string) => {
       const connections = new NodeConnections({ token: () => name });
       const answer = callUnary(
@@ -315,6 +318,7 @@ describe("the clients' port", () => {
       connections.close();
       return code;
     };
+
     expect(await trimAs("ops")).toBe("INVALID_ARGUMENT");
     for (const name of ["ci", "nobody"]) expect(await trimAs(name)).toBe("PERMISSION_DENIED");
     await until(() => log.length === 3);
@@ -324,6 +328,7 @@ describe("the clients' port", () => {
       ["unknown token", "Trim", "PERMISSION_DENIED"],
     ]);
     expect(log[0]?.address).toMatch(/^127\.0\.0\.1:\d+$/);
+
     // Repeated refusals on one connection must not fill the log.
     const connections = new NodeConnections({ token: () => "ci" });
     const trim = () =>
@@ -334,6 +339,7 @@ describe("the clients' port", () => {
     expect(await trimAs("ops")).toBe("INVALID_ARGUMENT");
     await until(() => log.at(-1)?.identity === "token ops");
     expect(log.map(({ identity }) => identity).slice(3)).toEqual(["token ci", "token ops"]);
+
     connections.close();
     await service.close();
   });
@@ -349,14 +355,17 @@ describe("the clients' port", () => {
       signal,
     );
     await watched.next();
+
     service.port.endRefused();
     expect(service.port.calls.open).toBe(1);
+
     access.rules = { ...NO_RULES, tokens: [token("t", ["append"])] };
     service.port.endRefused();
     const ended = (async () => {
       for await (const status of watched) expect(status.nodeId).toBe("n1");
     })();
     await expect(ended).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+
     connections.close();
     await service.close();
   });

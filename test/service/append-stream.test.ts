@@ -41,6 +41,7 @@ describe("AppendStream", () => {
     using log = new RawLogClient(cluster.addressOf("n1"));
     const stream = log.appendStream();
     const seen = observe(stream);
+
     stream.write(OPEN);
     await until(() => seen.messages.length === 1);
     expect(seen.messages[0]?.opened).toEqual({
@@ -49,8 +50,10 @@ describe("AppendStream", () => {
       leaderId: "n1",
       pipelinesConditions: true,
     });
+
     stream.write({ open: null, appends: [append(0, "a"), append(1, "b", "c"), append(3, "d")] });
     stream.end();
+
     expect(await seen.ended).toBeUndefined();
     expect(acked(seen.messages)).toEqual([
       [0, 0],

@@ -243,6 +243,7 @@ describe("A stock worker that leaves", () => {
     // Several jobs are dealt at once, so the stream fills up while some are not sent yet.
     const batch = Array(10).fill(Buffer.alloc(90_000));
     for (let count = 0; count < 40; count++) await large.appendBatch(batch);
+
     const options = { sourceId: await idOf("large"), places: 1000, leaseMs: 3_600_000 };
     const deaf = join({ ...options, jobTimeoutMs: 1000, maxAttempts: 1000 });
     deaf.call.pause();
@@ -252,6 +253,7 @@ describe("A stock worker that leaves", () => {
     await eventually("its first jobs have run out of time", async () =>
       (await client.admin.queues()).some(({ totals }) => totals.failedAttempts > 0),
     );
+
     const stop = new AbortController();
     const done = new Set<number>();
     await client
@@ -260,6 +262,7 @@ describe("A stock worker that leaves", () => {
         concurrency: 4,
         signal: stop.signal,
       });
+
     expect(await client.admin.describeQueue(queue)).toMatchObject({ totals: { finished: 400 } });
   });
 });

@@ -132,6 +132,7 @@ describe("tails that select keys", () => {
     const pick = () => names[Math.floor(random.next() * names.length)] as string;
     const written: string[] = [];
     const opened: { tail: OpenTail; wants: (key: string, offset: number) => boolean }[] = [];
+
     for (let round = 0; round < 20; round++) {
       const [name, isKey] = [pick(), random.next() < 0.5];
       const fromOffset = written.length + Math.floor(random.next() * 4);
@@ -140,10 +141,12 @@ describe("tails that select keys", () => {
         offset >= fromOffset && (isKey ? one === name : one.startsWith(name));
       opened.push({ tail: tail as OpenTail, wants });
       if (round % 5 === 4) opened.splice(round % 3, 1)[0]?.tail.call.abort();
+
       const batches = [[pick(), pick(), pick()], [pick()]];
       await tails.cluster.result(Promise.all(batches.map((keys) => put(tails.node, keys))));
       written.push(...batches.flat());
     }
+
     await tails.reach(
       opened.map(({ tail }) => tail),
       written.length,
@@ -225,6 +228,7 @@ describe("tails that select keys", () => {
     await tails.quiet(500);
     const own = await tails.open([key("mine")]);
     await tails.append("other", "other");
+
     const read = tails.reader.read.bind(tails.reader);
     const compactUpTo = (end: Offset) =>
       vi.spyOn(tails.reader, "read").mockImplementation(async (...given) => ({
@@ -232,12 +236,14 @@ describe("tails that select keys", () => {
         compactedTo: end,
         deletionsDroppedTo: end,
       }));
+
     compactUpTo(Offset(2));
     await tails.append("mine");
     await tails.reach(own, 3);
     compactUpTo(Offset(4));
     await tails.append("other");
     await tails.reach(own, 4);
+
     const positions = own[0]?.messages.map((one) => [one.nextOffset, one.deletionsDroppedTo]);
     expect(positions).toEqual([
       [2, undefined],

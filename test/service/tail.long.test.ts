@@ -146,12 +146,14 @@ describe("Tail", () => {
       },
       defer: (run: () => void) => queueMicrotask(run),
     };
+
     const options = { node, listen: ":0", version: "test", scheduler };
     const service = await startService(options);
     using log = new RawLogClient(service.address);
     const linearizable = observe(log.tail({}));
     const local = observe(log.tail({ consistency: "CONSISTENCY_LOCAL" }));
     await until(() => node.waiting === 2);
+
     // The node already has other timers, such as the one that checks whether it lags.
     const others = [...timers];
     node.healthy = false;
@@ -159,11 +161,13 @@ describe("Tail", () => {
     node.healthy = true;
     node.changed();
     expect(timers).toEqual(others);
+
     node.healthy = false;
     node.changed();
     timers.at(-1)?.();
     expect(await linearizable.ended).toMatchObject({ code: "NO_QUORUM", retryable: true });
     expect(node.waiting).toBe(1);
+
     await service.close();
     await local.ended;
   });
@@ -185,11 +189,13 @@ describe("A reader that stalls", () => {
     const node = cluster.node("n1");
     const value = "x".repeat(256 * 1024);
     for (let i = 0; i < 200; i++) await append(cluster, value);
+
     const stream = log.tail({ rawFrames: true, maxBytes: 256 * 1024 });
     stream.on("error", () => undefined);
     // grpc-js applies backpressure to a stream only after its first message was read.
     await new Promise((resolve) => stream.once("data", resolve));
     stream.pause();
+
     // The client reads nothing, so the node reads only what windows and buffers hold, not 50 MiB.
     await until(() => node.reads.length > 8);
     let before = 0;
@@ -198,12 +204,14 @@ describe("A reader that stalls", () => {
       await turns(300);
     }
     expect(node.reads.length).toBeLessThan(60);
+
     const frames: Uint8Array[] = [];
     stream.on("data", (message: TailResponse) => frames.push(message.frames));
     stream.resume();
     const size = () => frames.reduce((sum, each) => sum + each.length, 0);
     const total = node.frames.slice(1).reduce((sum, { bytes }) => sum + bytes.length, 0);
     await until(() => size() === total);
+
     const header = decodeHeader(Buffer.concat(frames), 0);
     expect(header).toMatchObject({ baseOffset: 0 });
     stream.cancel();

@@ -32,6 +32,7 @@ it.each([1, 2, 3])("open jobs behave like a sorted map, and so do their copies (
   const random = seededRandom(seed);
   const jobs = new OpenJobs();
   const model = new Map<number, OpenJob>();
+
   const copies = [0.1, 0.5, 0.95, 1, 0.3].map((deletions) => {
     for (let step = 0; step < 3000; step++) {
       const job = jobOf(2 ** 40 + randomInteger(random, 0, 500), randomInteger(random, 0, 99));
@@ -40,11 +41,13 @@ it.each([1, 2, 3])("open jobs behave like a sorted map, and so do their copies (
     }
     return { copy: jobs.copy(), list: [...model.values()].sort((a, b) => a.offset - b.offset) };
   });
+
   for (const { copy, list } of copies) {
     const from = 2 ** 40 + 250;
     expect([...copy.values(from)]).toEqual(list.filter(({ offset }) => offset >= from));
     expect(list.map(({ offset }) => copy.get(offset))).toEqual(list);
     expect(copy.storedRows()).toEqual(tableOf(list).storedRows());
+
     const read = OpenJobs.ofStoredRows(copy.storedRows()) as OpenJobs;
     expect([...read.values()]).toEqual(list.filter(({ holder }) => holder === undefined));
     expect(read.parked).toBe(list.filter(({ step }) => step === "park").length);

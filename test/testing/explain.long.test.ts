@@ -111,18 +111,22 @@ describe("explain() of a simulated cluster", () => {
       [() => cluster.kill("n3"), "n3 is killed"],
       [() => cluster.wipe("n3"), "n3 loses all data on its disk"],
     ];
+
     const timesMs: number[] = [];
     for (const [act] of steps) {
       await act();
       timesMs.push(cluster.nowMs);
       await cluster.sleep(20);
     }
+
     const expected = steps.map(([, line]) => line);
     expect(linesOf(cluster.explain()).filter((line) => expected.includes(line))).toEqual(expected);
+
     const { history, story } = await onlyReplay();
     expect(story).toEqual(
       expect.arrayContaining(expected.map((line) => line.replace(/^n\d /, ""))),
     );
+
     const after = (step: number): number => timesMs[step] ?? 0;
     expect([0, 1].map((step) => history.at("n1", after(step))?.process)).toEqual(["paused", "up"]);
     expect([6, 7, 9].map((step) => history.cutLinksAt(after(step)).size)).toEqual([4, 5, 0]);
@@ -132,6 +136,7 @@ describe("explain() of a simulated cluster", () => {
 
   it("shows a program's deliveries, its external calls and the line of its crash", async () => {
     const only = "shop after orders.push() #1";
+
     const explained = await exploreCrashes({ nodes: 1, only }, async (cluster) => {
       const saved: number[] = [];
       const orders = cluster.external("orders", { push: (offset: number) => saved.push(offset) });
@@ -143,6 +148,7 @@ describe("explain() of a simulated cluster", () => {
       }).done;
       expect(saved).toEqual([0]);
     }).catch(String);
+
     const lines = linesOf(explained as string).filter((line) => line.includes("shop"));
     expect(lines.slice(0, 4)).toEqual([
       "The program shop starts",

@@ -164,6 +164,7 @@ describe("A program in a test cluster", () => {
     const cluster = await createTestCluster(3, { seed: 2 });
     await cluster.append({ value: "a" });
     const steps: string[] = [];
+
     const program = cluster.start("worker", async (client) => {
       try {
         for await (const { value } of client.group("g", text)) {
@@ -176,10 +177,12 @@ describe("A program in a test cluster", () => {
         steps.push("finally");
       }
     });
+
     await cluster.until(() => steps.length > 0);
     program.crash();
     await cluster.sleep(5000);
     expect(steps).toEqual(["got a"]);
+
     program.restart();
     expect(await program.done).toBe("a");
     expect(steps).toEqual(["got a", "got a", "finally"]);

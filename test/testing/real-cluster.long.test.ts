@@ -114,11 +114,13 @@ describe("a cluster of three real nodes", () => {
       (one) => one.caughtUp({ log: "nowhere" }),
       (one) => one.caughtUp({ nod: "n1" } as never),
     ];
+
     for (const mistake of mistakes) {
       expect(await errorOf(() => mistake(cluster))).toEqual(
         await errorOf(() => mistake(simulated)),
       );
     }
+
     expect(() => cluster.leader({ lgo: "orders" } as never)).toThrow('no option "lgo"');
     expect(() => cluster.startFaults(["power-loss" as never])).toThrow("the faults are");
   });
@@ -137,21 +139,26 @@ describe("a cluster of three real nodes", () => {
   it("names another leader of a log after a partition, a pause and a kill", async () => {
     await client.logs.create("orders");
     const leader = () => cluster.leader({ log: "orders" });
+
     const isolated = await leader();
     cluster.partition([isolated]);
     const paused = await leader();
     expect(paused).not.toBe(isolated);
+
     cluster.pause(paused);
     await expect(cluster.leader({ timeoutMs: 200 })).rejects.toThrow(`${paused} paused`);
+
     cluster.heal();
     const killed = await leader();
     cluster.resume(paused);
     await cluster.kill(killed);
     expect(await leader()).not.toBe(killed);
+
     await client.log("orders").producer().append({ value: "missed" });
     await cluster.caughtUp();
     await cluster.restart(killed);
     await cluster.caughtUp();
+
     await using direct = await connect({
       endpoints: [cluster.addresses(killed).grpc],
       retry: false,
@@ -177,15 +184,19 @@ describe("a cluster of three real nodes", () => {
     for (const share of [0, 1.5, Number.NaN, "0.5", undefined]) {
       expect(() => cluster.throttle("n1", share as never)).toThrow("the share of a core is");
     }
+
     cluster.throttle("n1", 0.5);
     waitForCycle(cluster, "n1");
+
     cluster.pause("n1");
     await eventually("n1 has stopped", () => isStopped(cluster, "n1"));
     expect(await statesOf(cluster, "n1")).toEqual([true]);
+
     cluster.resume("n1");
     waitForCycle(cluster, "n1");
     await cluster.kill("n1");
     await cluster.restart("n1");
+
     cluster.startFaults(["throttle"]);
     await eventually(
       "a random throttle",
@@ -194,6 +205,7 @@ describe("a cluster of three real nodes", () => {
     await cluster.stopFaults();
     for (const node of ["n2", "n3"]) expect(await statesOf(cluster, node)).toEqual([false]);
     waitForCycle(cluster, "n1");
+
     cluster.throttle("n1", 1);
     expect(await statesOf(cluster, "n1")).toEqual([false]);
   });

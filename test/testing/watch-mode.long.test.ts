@@ -10,11 +10,13 @@ it("runs a user's tests under `node --test --watch`, as in a terminal", async ()
     env: { ...process.env, FORCE_COLOR: "1" },
     stdio: ["ignore", "pipe", "inherit"],
   });
+
   const ended = once(runner, "exit");
   onTestFinished(async () => {
     runner.kill();
     await ended;
   });
+
   const lines: string[] = [];
   const results = () => lines.flatMap((line) => /^(?:not )?ok\b/.exec(line) ?? []);
   await new Promise<void>((resolve) => {
@@ -26,5 +28,6 @@ it("runs a user's tests under `node --test --watch`, as in a terminal", async ()
       }
     });
   });
+
   expect(results(), lines.join("\n")).toEqual(["ok", "ok", "ok"]);
 });

@@ -35,11 +35,13 @@ describe("A writing call of the client", () => {
     await using cluster = new TestCluster(1, { seed: 1 }, run);
     await cluster.restart("n1");
     run.begin(cluster);
+
     const sample = await cluster.connect();
     const calls = Object.entries(HANDLES).flatMap(([path, open]) =>
       writesOf(open(sample)).map((method) => ({ method, open, path })),
     );
     expect(calls.length).toBeGreaterThanOrEqual(31);
+
     // A call has its crashes even if it rejects for lack of arguments.
     await cluster.start("app", async (client) => {
       for (const { method, open } of calls) {
@@ -47,6 +49,7 @@ describe("A writing call of the client", () => {
         await call().catch(() => undefined);
       }
     }).done;
+
     for (const { method, path } of calls) {
       for (const when of ["at the start of", "during", "after"]) {
         expect([...run.places.keys()]).toContain(`app ${when} client.${path}.${method}() #1`);

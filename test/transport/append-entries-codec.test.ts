@@ -28,6 +28,7 @@ const anyMessage: fc.Arbitrary<AppendEntries> = fc.record({
 describe("an encoded AppendEntries", () => {
   it("has the bytes of protobufjs", () => {
     const { requestSerialize } = raftService().AppendEntries;
+
     fc.assert(
       fc.property(
         anyMessage,
@@ -38,6 +39,7 @@ describe("an encoded AppendEntries", () => {
           const { term, leaderId, prevLogIndex, prevLogTerm, leaderCommit, readRound } = message;
           const numbers = { term, prevLogIndex, prevLogTerm, prevChain, leaderCommit, readRound };
           const all = Buffer.concat(frames);
+
           // A heartbeat leaves its frames out altogether.
           const request = {
             ...numbers,
@@ -47,6 +49,7 @@ describe("an encoded AppendEntries", () => {
           };
           const withTime = { ...request, ...(clockMs > 0 ? { logTimeMs: clockMs } : {}) };
           const expected = requestSerialize(withTime as Parameters<typeof requestSerialize>[0]);
+
           expect(encodeAppendEntries(message, frames, prevChain, clockMs).equals(expected)).toBe(
             true,
           );

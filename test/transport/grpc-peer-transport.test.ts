@@ -78,15 +78,18 @@ describe("read indexes", () => {
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
     const term = Term(3);
+
     for (const requestId of [1, 2, 3]) {
       n1.transport.send("n2", alone({ type: "ReadIndex", term, requestId }));
     }
     await n2.handler.until(() => n2.handler.messages.length === 3);
+
     for (const requestId of [3, 1, 2]) {
       const readIndex = requestId === 2 ? undefined : LogIndex(10 * requestId);
       n2.transport.send("n1", alone({ type: "ReadIndexResult", term, requestId, readIndex }));
     }
     await n1.handler.until(() => n1.handler.messages.length === 3);
+
     const answers = n1.handler.messages.map(({ message }) => message.message);
     for (const requestId of [1, 3]) {
       expect(answers).toContainEqual({
@@ -146,11 +149,13 @@ describe("the AppendEntries stream", () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
+
     n2.handler.onReceived = (_from, { message }) => {
       if (message.type === "AppendEntries") {
         n2.transport.send("n1", alone(appendResult(message.prevLogIndex)));
       }
     };
+
     // This exceeds the number of messages that either side may leave unread.
     const count = 1100;
     let sent = 0;
@@ -160,10 +165,12 @@ describe("the AppendEntries stream", () => {
         n1.transport.send("n2", alone(appendEntries("n1", sent++)));
       }
     };
+
     n1.handler.onReceived = fill;
     fill();
     const { messages, streams } = n1.handler;
     await n1.handler.until(() => messages.length === count || streams.includes("-n2"));
+
     expect(streams).toEqual(["+n2"]);
     const expected = Array.from({ length: count }, (_, i) => i);
     const results = n1.handler.messages.map(({ message: { message } }) =>
@@ -373,16 +380,19 @@ describe("the address of a member", () => {
     let address = "127.0.0.1";
     const found = async () => [{ address, family: address === "::1" ? 6 : 4 }];
     const lookup = vi.spyOn(dns.promises, "lookup").mockImplementation(found as never);
+
     try {
       const n1 = await peers.start("n1");
       const meets = () =>
         eventually(`n2 answers at ${address}`, () =>
           n1.transport.meet("n2", ours, 500).catch(() => undefined),
         );
+
       const first = await peers.start("n2");
       const port = first.transport.address?.split(":").at(-1);
       peers.addresses.set("n2", `n2.example:${port}`);
       await meets();
+
       await peers.stop(first);
       // macOS has no second loopback address of IPv4.
       address = "::1";

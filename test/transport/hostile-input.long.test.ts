@@ -122,6 +122,7 @@ describe("malformed messages", () => {
     const n2 = await peers.start("n2");
     const random = seededRandom(7);
     const good = encodeAppendEntries(appendEntries("n1", 300), [Buffer.alloc(64, 3)], 5);
+
     for (let round = 0; round < 100; round++) {
       const bad = Buffer.from(good);
       for (let flips = 0; flips < 3; flips++) {
@@ -131,6 +132,7 @@ describe("malformed messages", () => {
       const { code } = await sendBytes(n2.transport.address ?? "", "AppendEntries", bad, stop);
       expect(code).toBe(status.INVALID_ARGUMENT);
     }
+
     for (const { message } of n2.handler.messages) {
       expect(message.message.type).toBe("AppendEntries");
       if (message.message.type === "AppendEntries") {

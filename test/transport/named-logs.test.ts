@@ -60,6 +60,7 @@ describe("named logs over gRPC", () => {
     await using peers = new TestPeers("n1", "n2");
     const { orders, expectBillsUntouched } = await twoLogs(peers);
     const { leader, follower } = orders;
+
     const term = Term(3);
     const frames = [Buffer.from("frames")];
     const traced = [{ index: 8, traceparent: "00-1" }];
@@ -69,18 +70,22 @@ describe("named logs over gRPC", () => {
       alone({ type: "ReadIndex", term, requestId: 9 }),
       { message: appendEntries("n1", 7), frames, prevChain: 5, clockMs: 6, traced },
     ];
+
     for (const request of requests) leader.channel.send("n2", request);
     await follower.got(5);
     expect(follower.handler.messages.slice(1).map(({ message }) => message)).toEqual(requests);
+
     const read: Message = { type: "ReadIndexResult", term, requestId: 9, readIndex: LogIndex(4) };
     const answers = [
       { ...alone(voteResult(3)), clockMs: 11 },
       { ...alone(appendResult(8)), clockMs: 12 },
       alone(read),
     ];
+
     for (const answer of answers) follower.channel.send("n1", answer);
     await leader.got(3);
     expect(leader.handler.messages.map(({ message }) => message)).toEqual(answers);
+
     await expectBillsUntouched();
   });
 
@@ -179,6 +184,7 @@ describe("named logs over gRPC", () => {
     await using peers = new TestPeers("n1", "n2");
     const n2 = await peers.start("n2");
     const orders = open(n2, ORDERS);
+
     const { Logs, RequestVote } = raftService();
     const client = new Client(n2.transport.address ?? "", credentials.createInsecure());
     const call = client.makeBidiStreamRequest<WireLogBatch, WireLogBatch>(
@@ -188,9 +194,11 @@ describe("named logs over gRPC", () => {
       writeIdentity(identityOf("n1")),
     );
     call.on("error", () => undefined);
+
     const granted = RequestVote.responseSerialize({ ...voteResult(3), wallMs: 0 });
     const ask = (from: string, term = 3) => RequestVote.requestSerialize(requestVote(from, term));
     const request = { logId: ORDERS, kind: "REQUEST_VOTE_REQUEST", callId: 0 } as const;
+
     call.write({
       messages: [
         { ...request, kind: "REQUEST_VOTE_RESPONSE", body: granted },
@@ -204,6 +212,7 @@ describe("named logs over gRPC", () => {
     await orders.got(1);
     call.cancel();
     client.close();
+
     expect(orders.handler.messages).toEqual([{ from: "n1", message: alone(requestVote("n1", 4)) }]);
     expect(n2.handler.messages).toEqual([]);
   });

@@ -130,20 +130,24 @@ describe("a peer that answers", () => {
     await using peers = new TestPeers("n1", "n2");
     const n1 = await peers.start("n1");
     const n2 = await peers.start("n2");
+
     n1.handler.refusal = "another cluster";
     n2.handler.onReceived = (_from, { message }) => {
       if (message.type !== "RequestVote") return;
       n2.transport.send("n1", alone(voteResult(3, true, message.preVote)));
     };
+
     n1.transport.send("n2", alone(appendEntries("n1", 0)));
     await n1.handler.until(() => n1.handler.checked.length === 1);
     await n2.handler.until(() => n2.handler.streams.length === 2);
     n1.transport.send("n2", alone(requestVote("n1", 3)));
     await n1.handler.until(() => n1.handler.checked.length === 2);
+
     n1.handler.refusal = undefined;
     // Answers of one connection come in order: after this one the refused one has come too.
     n1.transport.send("n2", alone(requestVote("n1", 3, true)));
     await n1.handler.until(() => n1.handler.messages.length > 0);
+
     expect(n1.handler.messages.map(({ message }) => message.message)).toEqual([
       voteResult(3, true, true),
     ]);

@@ -95,14 +95,17 @@ describe("a leader that does not read its results", () => {
       responseDeserialize,
       metadata,
     );
+
     call.on("error", () => undefined);
     // Before the first read, grpc-js takes all messages without a limit.
     call.read();
     await n2.handler.until(() => n2.handler.streams.length === 1);
+
     for (let i = 0; n2.handler.streams.length === 1 && i < 1_000_000; i++) {
       n2.transport.send("n1", alone(appendResult(i)));
       if (i % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
     }
+
     expect(n2.handler.streams).toEqual(["+n1", "-n1"]);
     client.close();
   });

@@ -62,6 +62,7 @@ describe("nodes with TLS", () => {
       peers.start(id, { tls: await authority.load(`balsa:node:${id}`) });
     const leader = await start("n1");
     const followers = [await start("n2"), await start("n3")];
+
     for (const { transport, handler } of followers) {
       handler.onReceived = () => transport.send("n1", alone(appendResult(1)));
     }
@@ -73,8 +74,10 @@ describe("nodes with TLS", () => {
     const { streams } = leader.handler;
     await leader.handler.until(() => streams.length === 2);
     streams.length = 0;
+
     await leader.transport.renewConnections();
     clearInterval(heartbeats);
+
     expect([...streams].toSorted()).toEqual(["+n2", "+n3", "-n2", "-n3"]);
     const [first, second] = streams;
     expect(second).toBe(first?.replace("-", "+"));
@@ -89,15 +92,18 @@ describe("nodes with TLS", () => {
     const tls = await authority.load("balsa:node:n1");
     const { transport, handler } = await peers.start("n1", { tls, warn });
     const address = transport.address ?? "";
+
     const alice = await authority.load("balsa:client:alice");
     const foreign = await stranger.files("balsa:node:n2");
     // Else the stranger itself would refuse the node.
     const ca = join(stranger.directory, "both.crt");
     writeFileSync(ca, readFileSync(authority.ca, "utf8") + readFileSync(stranger.ca, "utf8"));
     const bothAuthorities = await TlsCredentials.load({ ...foreign, ca });
+
     for (const credentials of [undefined, alice, bothAuthorities]) {
       expect(await askAs("n2", address, credentials)).toBe(status.UNAVAILABLE);
     }
+
     await until(() => new Set(reasons).size === 2);
     expect([...new Set(reasons)]).toEqual([
       "refused 127.0.0.1 at the port for nodes: it is the client alice",
@@ -127,6 +133,7 @@ describe("nodes with TLS", () => {
       tls: await authority.load("balsa:node:n3"),
       toNodes: true,
     });
+
     const { path, requestSerialize, responseDeserialize } = raftService().Meet;
     const metadata = new Metadata();
     metadata.set(NODE_ID_KEY, "n3");
@@ -143,6 +150,7 @@ describe("nodes with TLS", () => {
             (failed) => resolve(failed?.code),
           ),
       );
+
     expect(await meetAs("n3")).toBeUndefined();
     expect(await meetAs("n2")).toBe(status.INVALID_ARGUMENT);
     connections.close();

@@ -170,18 +170,22 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     if (student === undefined) return;
     const { page, details } = student;
     if (!page.url().includes("lesson=lookup")) await page.goto(`${url}#lesson=lookup`);
+
     await student.click("Find");
     await student.type("Time", "2026-01-01T00:00:02.000Z");
     await details.getByText("Step 1 of").waitFor();
     expect(await details.getByRole("button", { name: "Pause the steps" }).count()).toBe(0);
+
     await details.locator(".stepper output").click();
     await page.keyboard.press("Home");
     for (let step = 1; step < 8; step++) await page.keyboard.press("ArrowRight");
     await details.getByText("Step 8 of").waitFor();
+
     const labels = await details.locator(".field-labels span").allInnerTexts();
     expect(labels).toEqual(["entry", "first offset", "time (min:s)", "first byte"]);
     const values = await details.locator(".index-fields .compared span").allInnerTexts();
     expect(values).toEqual(["#13", "@50", "00:01.993", "3490"]);
+
     const hardToRead = `[...document.querySelectorAll(".cells li > *")].filter((one) => {
       const { fontSize, opacity } = getComputedStyle(one);
       return parseFloat(fontSize) < 12 || opacity !== "1";
@@ -189,6 +193,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     expect(await page.evaluate(hardToRead)).toEqual([]);
     expect(await page.getByRole("button", { name: /^(Play|Pause)/ }).count()).toBe(1);
     expect(await page.locator("#timeline").isVisible()).toBe(false);
+
     await student.click("Close the details");
     await page.locator("#timeline").waitFor();
     expect(errors.splice(0)).toEqual([]);

@@ -32,20 +32,24 @@ const disk: DiskRecording = {
 it.skipIf(browser === undefined)("plays a student's disk, and finds the guilty write", async () => {
   if (browser === undefined) return;
   const { url, server } = await serveFolder(PAGE_FOLDER);
+
   try {
     const errors: string[] = [];
     const page = await openPage(browser, errors);
     await page.goto(`${url}#recording`);
     await valueWhenThere(page, "globalThis.viewer !== undefined");
+
     const head = JSON.stringify({ balsaScene: 1, verbs: [], isLive: false, title: "", disk });
     await page.evaluate(`viewer.openFile(${JSON.stringify(head)})`);
     await page.getByText("bytes 0 to 8: lost").waitFor();
     await page.getByText("<b>a print</b>").waitFor();
+
     // On a projector the verdict grows as much as the rest, and not twice.
     await page.setViewportSize({ width: 1920, height: 1080 });
     const zoomOf = (part: string) => `document.querySelector("${part}").currentCSSZoom`;
     await valueWhenThere(page, `${zoomOf(".calls")} === 1.5`);
     expect(await page.evaluate(zoomOf(".disk-player .banner"))).toBe(1.5);
+
     await page.getByRole("button", { name: "Show step 2" }).click();
     await page.getByText("The files after step 2").waitFor();
     await page.getByTitle("bytes 0 to 8: written in step 2, not synced").waitFor();

@@ -112,15 +112,18 @@ it("the drawing of each compaction drops what the node says, and keeps the newes
     { seed: 1, nodes: 3, variant: "compact", actions },
     3900,
   );
+
   const events = history.events.filter(({ node }) => node === "n1");
   const reports = events.filter(({ event }) => event === "compaction.finished");
   const compactions = compactionsIn(events);
   expect(compactions.length).toBeGreaterThan(3);
+
   for (const [at, compaction] of compactions.entries()) {
     const [before = [], after = []] = await layouts([compaction.beforeMs, compaction.afterMs]);
     const drawing = drawCompaction(compaction, before, after);
     const { records, keys } = drawing;
     const dropped = records.filter(({ isKept }) => !isKept);
+
     expect(dropped).toHaveLength(Number(reports[at]?.facts["recordsDropped"]));
     expect(dropped).toEqual(records.filter(({ newer }) => newer !== undefined));
     expect(records.length - dropped.length).toBe(keys.length);

@@ -281,9 +281,11 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.goto(`${url}#lesson=kill`);
     const bottomOf = (part: string) =>
       valueOf(`document.querySelector("${part}").getBoundingClientRect().bottom`);
+
     await student.lesson.getByRole("radio").first().waitFor();
     await page.getByRole("button", { name: "Kill: n3" }).waitFor();
     expect(await bottomOf("#stage")).toBeLessThan(620);
+
     await student.lesson.getByRole("radio").first().check();
     await student.click("Begin");
     await student.lesson.getByText("Hint").waitFor();
@@ -292,6 +294,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     expect(await page.locator("#tools button, #stage button").allInnerTexts()).toEqual([
       ...["All controls", "Restart", "Kill", "Kill", "Kill"],
     ]);
+
     await page.setViewportSize({ width: 1920, height: 1080 });
     await until(`document.querySelector("#timeline").clientHeight === 1.5 * 112`);
     await until(`!viewer.isDirty && stage.layout.logRight > 800 && stage.layout.logRight < 1000`);
@@ -340,6 +343,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
   it("survives random clicks on real nodes with large, binary and compacted records", async () => {
     await using cluster = await TemporaryCluster.create();
     await cluster.up();
+
     const run = async (words: string, input = Buffer.alloc(0)) => {
       const { code, stderr, stdout } = await cluster.balsa(words.split(" "), { input });
       expect(code, stderr).toBe(0);
@@ -347,9 +351,11 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     };
     const lines = (line: (at: number) => Buffer) =>
       Buffer.concat(Array.from({ length: 10_000 }, (_, at) => line(at)));
+
     await run("cluster kill leader");
     await run("cluster restart");
     await run("wait --for healthy");
+
     await run("config set cleanup.policy=compact");
     await run(
       "append -K :",
@@ -360,17 +366,21 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
       "append -K :",
       lines((at) => Buffer.from(`b${at}:\xff\x00\n`, "latin1")),
     );
+
     await page.goto((await run("view")).trim());
     await zoomInOnKill(page);
     await until(`globalThis.viewer?.history.at("n1", viewer.nowMs)?.highWatermark === 20000`);
     await until(`stage.spots.some(({ text }) => /It has \\d+ records, at the offsets/.test(text))`);
+
     await student.choosePanel("Records");
     await student.click("Last");
     await student.click("@19999");
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
     await readRecords(page, run);
+
     await clickAtRandom(page, seededRandom(1), byTier(8, 30));
+
     // The student chooses another log by its name and its leader.
     await run("log create orders");
     await run("append --log orders first second");
@@ -383,12 +393,14 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.details.getByRole("button", { name: "@1", exact: true }).click();
     await student.click(/^Look at entry/);
     await student.details.getByText("Frame in the .log file").waitFor();
+
     // The lag of a group counts the records of its source.
     await run("group seek billing --log orders --source default --to 19990");
     await student.choosePanel("Groups");
     await page.getByRole("row", { name: /^billing default @19990 11\b/ }).waitFor();
     await run("append another");
     await page.getByRole("row", { name: /^billing default @19990 12\b/ }).waitFor();
+
     // A sign leads to the overview, and the overview to the log of the group that lost records.
     await run("group seek late --log orders --to 0");
     await run("segments trim --before-offset 1 --log orders --yes");
@@ -397,26 +409,32 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     const late = page.getByRole("row", { name: /^late critical orders 1\b/ });
     await late.getByRole("button", { name: "orders" }).click();
     await until(`location.hash === "#live&log=orders" && viewer.head !== undefined`);
+
     await manageQueue(page, cluster.file().endpoints);
     await student.click("Nodes");
+
     await run("log delete orders --yes");
     await page.getByRole("status").getByText("there is no log orders").waitFor();
     await until(`viewer.history.at("n1", viewer.nowMs) === undefined`);
     await page.locator(".log-choice select").selectOption("default");
+
     // The first snapshot may compact the log. The second has nothing to free.
     const note = page.getByRole("region", { name: "Snapshot" });
     for (const text of [/ freed /, /no record is new/]) {
       await page.getByRole("button", { name: "Snapshot", exact: true }).click();
       await note.getByText(text).waitFor();
     }
+
     await student.click("Create a demo log");
     await note.getByText("The log snapshot-demo has").waitFor();
     await page.getByRole("button", { name: "Snapshot", exact: true }).click();
     await until(`viewer.history.at("n1", viewer.nowMs)?.firstIndex > 15`);
+
     // A long answer is shown whole.
     await student.click("Isolate: n1");
     await page.getByText(/needs balsa cluster up --faults.*the data stays/).waitFor();
     expect(await cutOffTexts(page)).toEqual([]);
+
     // Lessons from the printed address have all their buttons.
     await student.click("Begin with lesson 1");
     await student.click("All controls");

@@ -24,15 +24,18 @@ const events: readonly RunEvent[] = [
 it.skipIf(browser === undefined)("replays a program, and offers only tools that work", async () => {
   if (browser === undefined) return;
   const { url, server } = await serveFolder(PAGE_FOLDER);
+
   try {
     const errors: string[] = [];
     const page = await openPage(browser, errors);
     await page.goto(`${url}#recording`);
     await valueWhenThere(page, "globalThis.viewer !== undefined");
+
     const scene = sceneOfTest({ nodes: ["n1"], endMs: 5 }, events, "default");
     const file = scene.map((line) => JSON.stringify(line)).join("\n");
     await page.evaluate(`viewer.openFile(${JSON.stringify(file)})`);
     await page.getByText("shop is down").waitFor();
+
     const textsOf = (selector: string) => page.locator(selector).allInnerTexts();
     expect(await textsOf("#programs li")).toEqual([call, "crashes"]);
     expect(await textsOf(".story li span")).toEqual([
@@ -41,6 +44,7 @@ it.skipIf(browser === undefined)("replays a program, and offers only tools that 
       "The program old starts",
     ]);
     expect(await textsOf("#tools button")).toEqual(["Recovery"]);
+
     await page.keyboard.press("ArrowRight");
     await page.getByText("shop runs").waitFor();
     expect(errors).toEqual([]);

@@ -259,10 +259,12 @@ describe("a running scene", () => {
     const source = { start: () => undefined, stop: () => undefined };
     const stream = new SceneStream(HEAD, source);
     const linesOf = (...values: object[]) => values.map((v) => `${JSON.stringify(v)}\n`).join("");
+
     stream.add(node(1, { term: 1 }));
     const first = stream.after("");
     expect(first.lines).toBe(linesOf(HEAD, node(1, { term: 1 })));
     expect(stream.after(first.cursor).lines).toBe("");
+
     const reason = "x".repeat(100_000);
     let { cursor } = first;
     for (let term = 2; term < 100; term++) {
@@ -272,9 +274,11 @@ describe("a running scene", () => {
       ({ cursor } = part);
     }
     expect(stream.after(first.cursor).lines.startsWith(linesOf(HEAD))).toBe(true);
+
     const other = new SceneStream(HEAD, source);
     other.add(node(1, { term: 1 }));
     expect(other.after(first.cursor).lines).toBe(first.lines);
+
     for (const each of [stream, other]) each.end();
   });
 

@@ -32,6 +32,7 @@ describe("the records of the page", () => {
     ["with key.index", { keyIndex: true }, 121],
   ])("are paged, found and searched in a log %s", async (_, settings, newest) => {
     const { ask } = await logWith(settings);
+
     const first = await ask({});
     expect(first).toMatchObject({ from: 0, nextOffset: 50, highWatermark: 122 });
     // The newer record is not among the rows. Without an index, no row has a mark.
@@ -39,10 +40,12 @@ describe("the records of the page", () => {
     const marked = first.records.filter(({ supersededBy }) => supersededBy !== undefined);
     expect(marked).toHaveLength(newest === undefined ? 0 : 50);
     expect(first.isNewerUnknown).toBe(newest === undefined);
+
     const last = await ask({ before: 1000 });
     expect(offsetsOf(last)).toEqual(Array.from({ length: 50 }, (__, at) => 72 + at));
     const time = last.records[9]?.timestamp;
     expect((await ask({ time })).records[0]?.timestamp).toBe(time);
+
     const ofKey = await ask({ key: "order" });
     expect([offsetsOf(ofKey), ofKey.nextOffset]).toEqual([[0, 121], 122]);
     expect(ofKey.newest?.offset).toBe(newest);
@@ -50,6 +53,7 @@ describe("the records of the page", () => {
     expect((await ask({ text: "GRÖßE" })).records).toMatchObject([
       { offset: 121, value: expect.stringMatching(/^… ä{12}Größez+ … \(1207 bytes\)$/) },
     ]);
+
     const whole = await ask({ table: "record", from: 121 });
     expect(Buffer.from(whole.valueBase64 ?? "", "base64").toString()).toBe(LONG);
     await expect(ask({ table: "record", from: 122 })).rejects.toThrow("no record at offset 122");
@@ -61,6 +65,7 @@ describe("the records of the page", () => {
   ])("are searched by times, key and text at once, in both orders, %s", async (_, settings) => {
     const cluster = await SmallCluster.started(1, settings, { nodes: 1 });
     for (let at = 0; at < 400; at++) await cluster.append(`k${at % 2}`, at % 5 ? "Paid" : "open");
+
     const ask = async (query: Query) =>
       (await askNode(cluster.simulation, query)) as RecordsPicture;
     const find = async (query: Partial<Query>) => {
@@ -68,6 +73,7 @@ describe("the records of the page", () => {
       while (!search.isDone && search.error === undefined) await search.run();
       return search.records;
     };
+
     const all = await find({});
     const [time = 0, toTime = 0] = [all[30]?.timestamp, all[370]?.timestamp];
     const query = { time, toTime, key: "k1", text: "paid" };
@@ -76,6 +82,7 @@ describe("the records of the page", () => {
       .filter(({ key, value }) => key === "k1" && value === "Paid")
       .map(({ offset }) => offset);
     expect(expected.length).toBeGreaterThan(100);
+
     const offsets = async (one: Partial<Query>) => (await find(one)).map(({ offset }) => offset);
     expect(await offsets(query)).toEqual(expected);
     expect(await offsets({ ...query, before: 1000 })).toEqual(expected.toReversed());
@@ -101,17 +108,20 @@ describe("the records of the page", () => {
     });
     const log = await cluster.leadingLog();
     await cluster.until("the log is compacted", () => log.status().segments.length === 1);
+
     const [forwards, backwards]: [number[], number[]] = [[], []];
     for (let from = 0; from < 122; ) {
       const page = await ask({ from });
       forwards.push(...offsetsOf(page));
       from = page.nextOffset;
     }
+
     for (let before = 122; before > 0; ) {
       const page = await ask({ before });
       backwards.unshift(...offsetsOf(page));
       before = page.from;
     }
+
     expect(forwards.length).toBeLessThan(122);
     expect(backwards).toEqual(forwards);
     expect((await ask({ key: "order" })).newest?.offset).toBe(121);

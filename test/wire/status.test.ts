@@ -112,7 +112,9 @@ describe("the details of an error", () => {
     const { Decode } = googleRpc["Decoder"] as Record<string, MethodDefinition<object, object>>;
     const long = "n2 leads – ".repeat(50);
     const error = new LogError("NOT_LEADER", long, { leader: "127.0.0.1:7102", term: 3 });
+
     const [details] = throughTheWire(toStatus(error)).metadata.get("grpc-status-details-bin");
+
     expect(Decode?.responseDeserialize(details as Buffer)).toEqual({
       code: status.UNAVAILABLE,
       message: long,

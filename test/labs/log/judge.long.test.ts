@@ -94,13 +94,16 @@ describe.each(PARTS)("the part %s", (part) => {
       guilt,
       story = [],
     } = (await failureOf(solution("plain", edits), part, scenario)) ?? {};
+
     expect(broken?.rule).toBe(rule);
     expect(table).toContain(`| \`${part}\` | ${name} | ${rule} |`);
+
     const count = (pattern: RegExp): number => story.filter((line) => pattern.test(line)).length;
     // Three compactions need three segments and two crashes.
     const [lines, calls] = scenario === "three-compactions" ? [40, 6] : [25, 5];
     expect(story.length).toBeLessThanOrEqual(lines);
     expect(count(/^(append|truncateFrom|saveSnapshot|compact)\(/)).toBeLessThanOrEqual(calls);
+
     const hasCrash = count(/^-- /) > 0;
     expect([count(/<--/), guilt !== undefined]).toEqual([Number(hasCrash), hasCrash]);
     const marked = story.find((line) => line.includes("<--")) ?? "";

@@ -26,6 +26,7 @@ function lab(words: string, input = "") {
 it("follows the guide, and keeps the data after an edit", () => {
   handIn("log", logSolution("plain"));
   const guide = readFileSync("docs/guide/your-own-cluster.md", "utf8");
+
   const { status, said } = lab("run --unchecked log", guide.match(/(?<=^> ).*\n/gm)!.join(""));
   expect(status, said).toBe(0);
   expect(said).toContain("raft: OUR solution runs, because you have not started this lab.");
@@ -35,11 +36,13 @@ it("follows the guide, and keeps the data after an edit", () => {
       .slice(1)
       .map((files) => files.includes(" 0.log")),
   ).toEqual([true, false]);
+
   expect(said).toContain(`${/(n\d) is killed/.exec(said)![1]} | restores a snapshot`);
   const isolated = /(n\d) is isolated/.exec(said)![1];
   expect(said).toMatch(new RegExp(`${isolated} .* isolated\n(n.*\n)*> heal`));
   expect(said.split("> propose")[1]).not.toContain(`${isolated} has acknowledged`);
   expect(said.split("> heal")[1]).toContain(`${isolated} is back`);
+
   const prints = { "this.disk = disk;": "this.disk = disk; console.log('my line');" };
   handIn("log", logSolution("plain", prints));
   const next = lab("run --unchecked log", "append größer 🪵\nread\n");

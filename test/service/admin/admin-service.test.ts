@@ -104,6 +104,7 @@ describe("diagnostics", () => {
       version: "1",
       configuration,
     });
+
     try {
       using admin = new RawAdminClient(service.address);
       expect(answerOf(await admin.call("Diagnostics", {}))).toEqual({
@@ -121,6 +122,7 @@ describe("settings", () => {
   it("are returned as they are applied, without unlimited ones", async () => {
     await using one = await oneNode();
     one.node.maintenance.current = { ...DEFAULT_LOG_SETTINGS, retentionBytes: 8 << 20 };
+
     const { settings } = answerOf(await one.admin.call("GetSettings", {}));
     expect(settings).toEqual({
       segmentBytes: 64 << 20,
@@ -263,6 +265,7 @@ describe("the status of the log", () => {
       corrupt: [{ file: "0-9.compacted", position: 8, what: "a frame is damaged" }],
       transfers: [{ peer: "n3", direction: "sending", bytes: 5, totalBytes: 10 }],
     };
+
     expect(await one.admin.call("Snapshots", {})).toEqual({
       nodeId: "n1",
       index: 9,

@@ -198,16 +198,19 @@ describe("POST /records", () => {
     const leader = served.cluster.node("n1");
     leader.autoCommit = false;
     const named = `${url}?producer=import-1`;
+
     const first = post(named, "a\nb\nc\nd");
     await until(() => leader.nextOffset === 4);
     leader.follow(undefined, 2);
     // The status is not 409, because a named producer cannot write anything twice.
     expect(await first).toMatchObject({ status: 503, body: { outcome: "unknown" } });
+
     // The first three are in the log of the next leader.
     const { id = 0, epoch = 0 } = leader.cursors.find("producer", "import-1") ?? {};
     await leader.cursors.move(id, epoch, Offset(3));
     leader.autoCommit = true;
     leader.lead(3);
+
     expect(await post(named, "a\nb\nc\nd")).toMatchObject({
       status: 200,
       body: { records: 4, duplicates: 3 },
@@ -468,6 +471,7 @@ describe("GET /records", () => {
     const [url] = served.urls;
     await post(url, "a\nb");
     served.cluster.node("n1").logStartOffset = 1;
+
     for (const [query, status, code] of [
       ["from=0", 410, "OFFSET_TRIMMED"],
       ["from=3", 416, "OFFSET_BEYOND_END"],
@@ -660,13 +664,16 @@ describe("records over HTTP", () => {
     await using served = await serve({ access: guard });
     const [url] = served.urls;
     const token = { authorization: "Bearer secret" };
+
     for (const headers of [{}, { authorization: "Bearer guess" }]) {
       const response = await fetch(url, { method: "POST", body: "a", headers });
       expect(response.status).toBe(401);
       expect(response.headers.get("www-authenticate")).toMatch(/^Bearer realm=/);
     }
+
     expect((await post(url, "a", token)).status).toBe(200);
     expect((await fetch(url, { headers: token })).status).toBe(403);
+
     guard.rules = { ...rules, anonymous: ["read"] };
     expect(await values(url)).toEqual(["a"]);
     // Whether `fetch` reports a response that breaks off depends on the version of Node.
@@ -674,9 +681,11 @@ describe("records over HTTP", () => {
     let text = "";
     socket.on("data", (chunk) => (text += String(chunk)));
     await until(() => text.includes('"value":"a"'));
+
     guard.rules = rules;
     served.http[0]?.endRefused();
     await until(() => socket.closed);
+
     expect(text).not.toContain(LAST_CHUNK);
     expect((await fetch(url)).status).toBe(401);
   });
@@ -690,6 +699,7 @@ describe("records over HTTP", () => {
     const service = await startService({ node, listen: FREE, version, tls, access: access() });
     const http = await startHttp(service.log, FREE, { tls });
     const alice = await authority.files("balsa:client:alice");
+
     const statusFor = (method: string, files: { cert?: string; key?: string } = {}) =>
       new Promise((resolve, reject) => {
         const pems = files.cert && {
@@ -703,9 +713,11 @@ describe("records over HTTP", () => {
           .once("error", reject)
           .end();
       });
+
     expect(await statusFor("GET", alice)).toBe(200);
     expect(await statusFor("POST", alice)).toBe(403);
     expect(await statusFor("GET")).toBe(401);
+
     await http.close();
     await service.close();
   });

@@ -15,15 +15,18 @@ describe("a simulated connection", () => {
     });
     const program = new ClientProcess(simulation, simulation.fork());
     const channel = program.openNetwork().channel("n1", undefined);
+
     const isAnswered = async (): Promise<boolean> => {
       const { signal } = new Scope().limit(program.process.scheduler, 1000);
       const answered = channel.unary("Members", {}, signal).then(Boolean, () => false);
       await simulation.runFor(3000);
       return answered;
     };
+
     for (const host of simulation.hosts) simulation.start(host);
     await simulation.runFor(5000);
     expect(await isAnswered()).toBe(true);
+
     for (const host of simulation.hosts) {
       simulation.crash(host, ALL_LOST);
       simulation.start(host);

@@ -46,10 +46,12 @@ describe("a node's log from its trace", () => {
       count: fc.integer({ min: 1, max: 4 }),
       term: fc.integer({ min: 1, max: 3 }),
     });
+
     fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const log = new NodeLog();
         let plain: number[] = [];
+
         for (const { cut, at, count, term } of steps) {
           const from = Math.min(at, plain.length + 1);
           plain = plain.slice(0, from - 1);
@@ -59,6 +61,7 @@ describe("a node's log from its trace", () => {
             plain.push(...Array.from({ length: count }, () => term));
           }
         }
+
         expect(terms(log)).toEqual(plain);
         expect(terms(log.copy())).toEqual(plain);
         const listed = [...log.runs(1, plain.length)].flatMap(({ term, first, last }) =>

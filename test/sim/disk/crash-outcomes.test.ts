@@ -72,7 +72,9 @@ describe("crash outcomes", () => {
     disk.put("f", bytes("o".repeat(1100)));
     const file = await disk.mount().open("f", "write");
     await file.write([bytes("n".repeat(1500))], 0);
+
     const found = new Set([...crashOutcomes(disk)].map((outcome) => read(outcome.disk, "f")));
+
     const n = (count: number) => "n".repeat(count);
     const o = (count: number) => "o".repeat(count);
     const zero = (count: number) => "\0".repeat(count);
@@ -88,6 +90,7 @@ describe("crash outcomes", () => {
     ]) {
       expect(found).toContain(content);
     }
+
     const garbled = [...found].filter(
       (content) => /^n{512}[^no]/.test(content) && !/\0{9}/.test(content),
     );

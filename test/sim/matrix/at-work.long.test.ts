@@ -65,10 +65,12 @@ describe("corruption that is found in a running cluster", () => {
     const host = cluster.host("n2");
     const [entry] = entriesOf(image, "sealed");
     if (entry === undefined) throw new Error("there is an entry");
+
     host.disk.flip(entry.file, entry.position + 100);
     const offset = Offset(entry.index - 3);
     const refusals: string[] = [];
     let text: string | undefined;
+
     const read = async (): Promise<void> => {
       try {
         const { run } =
@@ -79,8 +81,10 @@ describe("corruption that is found in a running cluster", () => {
         cluster.simulation.time.plan(20, () => void read());
       }
     };
+
     void read();
     await cluster.simulation.runUntil(() => text !== undefined, 10_000);
+
     expect(new Set(refusals)).toEqual(new Set(["UNAVAILABLE"]));
     expect(text).toContain(`${image.values[offset]}|`);
     expect(await whyNotWhole(cluster)).toBeUndefined();
@@ -92,14 +96,17 @@ describe("corruption in the log of a leader", () => {
     const image = await prepareImage();
     let repairing = 0;
     const missing = () => (repairing > 1 ? [] : ["a leader that repairs its log"]);
+
     for (const seed of seedsUntil(missing, SEEDS)) {
       const cluster = new RestartedCluster(withoutFetching(image, 2500), seed);
       const { simulation } = cluster;
       for (const { file, position } of entriesOf(image, "last")) {
         cluster.host("n1").disk.flip(file, position + 100);
       }
+
       cluster.start();
       await simulation.runFor(2000);
+
       const began = simulation.trace.findIndex(
         ({ node, event }) => node === "n1" && event === "leader.repairing",
       );
@@ -117,25 +124,30 @@ describe("corruption in the log of a leader", () => {
     const image = await prepareImage();
     let cutByLeader = 0;
     const missing = () => (cutByLeader > 0 ? [] : ["a leader that cuts its log"]);
+
     for (const seed of seedsUntil(missing, SEEDS)) {
       // Without this delay, another node is nearly always elected and cuts the entry off.
       const cluster = await atWork(withoutFetching(image, 4000), seed);
       const { simulation } = cluster;
       const leader = simulation.running.find(isLeader);
       if (leader === undefined) throw new Error("somebody leads");
+
       for (const other of simulation.hosts) {
         if (other !== leader) simulation.network.links.between(leader.nodeId, other.nodeId).cuts++;
       }
       await simulation.runFor(200);
       const { lastIndex = 0, commitIndex = 0 } = leader.node?.defaultLog.status().raft ?? {};
       expect(lastIndex).toBeGreaterThan(commitIndex);
+
       for (const host of simulation.running) simulation.kill(host);
       const active = leader.disk.files().findLast((path) => path.endsWith(".log"));
       if (active === undefined) throw new Error("a log has a segment");
       // The payload of the last entry, which no other node has.
       leader.disk.flip(active, leader.disk.readFile(active).length - 1);
+
       simulation.network.restoreAll();
       for (const host of simulation.hosts) simulation.start(host);
+
       expect(await whyNotWhole(cluster)).toBeUndefined();
       if (hasTraced(cluster, leader.nodeId, "leader.repairing")) cutByLeader++;
     }

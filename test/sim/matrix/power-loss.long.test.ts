@@ -31,12 +31,14 @@ describe("power loss during a repair", () => {
     const image = await prepareImage();
     const operations = await operationsOfRepair(image);
     expect(operations).toBeGreaterThan(10);
+
     const failures: string[] = [];
     const fates = [
       () => ALL_LOST,
       () => ALL_KEPT,
       (at: number) => randomOutcomes(seededRandom(at)),
     ];
+
     // Before an operation, the disk is as after the previous one.
     for (let at = 1; at <= operations; at++) {
       if (!isSampled(at)) continue;
@@ -46,14 +48,17 @@ describe("power loss during a repair", () => {
       const host = cluster.host("n1");
       let label = "";
       void host.disk.stopAtBoundary(at, "after").then((operation) => (label = operation.label));
+
       cluster.start();
       await simulation.runUntil(() => host.disk.frozen, 10_000);
       simulation.crash(host, fate(at));
       simulation.start(host);
       await simulation.runFor(4000);
+
       const failure = await whyNotWhole(cluster);
       if (failure !== undefined) failures.push(`after ${at} ${label}: ${failure}`);
     }
+
     expect(failures).toEqual([]);
   });
 });

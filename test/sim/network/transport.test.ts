@@ -119,6 +119,7 @@ describe("a snapshot in the simulated network", () => {
         duplication: 0.02,
         reordering: 0.1,
       };
+
       let attempts = 0;
       for (let ended = ""; ended !== "done"; attempts++) {
         const before = staging.content.length;
@@ -127,8 +128,10 @@ describe("a snapshot in the simulated network", () => {
         expect(staging.content.length).toBeGreaterThanOrEqual(before);
         expect(attempts).toBeLessThan(200);
       }
+
       expect(staging.content.equals(CONTENT)).toBe(true);
     }
+
     expect([...outcomes].sort()).toEqual(["INVALID_ARGUMENT", "UNAVAILABLE", "done"]);
   });
 

@@ -22,6 +22,7 @@ const PASSING_FAULTS = FAULT_MIXES.default.kinds
 describe("a simulation of three nodes", () => {
   it(`violates no check under crashes, partitions and failing disks (${SEEDS} seeds)`, async () => {
     const states = new Set<string>();
+
     await sweep({
       faults: "default",
       seeds: SEEDS,

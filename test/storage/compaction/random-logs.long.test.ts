@@ -87,21 +87,25 @@ describe.each(COMPACTION_STRATEGIES)("random logs, compacted by %s", (strategy) 
       const source = new SourceLog();
       const rules = { ...randomRules(random), strategy };
       let start = 0;
+
       for (let order = 0; order < ORDERS; order++) {
         grow(random, source, disk);
         if (chance(random, 0.2)) start = randomInteger(random, start, source.nextOffset >> 1);
         const fresh = source.segments.filter(({ firstIndex }) => firstIndex > compacted.upTo.index);
         const next = { ...orderTo(source, rules), logStartOffset: start as Offset };
+
         const outcome = await compacted.compact(next, fresh);
         if (outcome.kind === "skipped") continue;
         if (chance(random, 0.3)) await compacted.trim(start as Offset);
         if (chance(random, 0.3)) compacted = await open();
+
         const records = (await readAll(compacted)).filter(({ offset }) => offset >= start);
         expect(records).toEqual(records.map(({ offset }) => source.records[offset]));
         expect(missing(records, source, start)).toEqual([]);
         const whole = source.records.filter(({ offset }) => offset >= start);
         expect(viewOf(records)).toEqual(viewOf(whole));
       }
+
       await compacted.close();
     },
   );
@@ -136,15 +140,18 @@ describe("random logs, compacted by key", () => {
       const source = new SourceLog();
       const model = new KeyModel();
       let start = 0;
+
       for (let round = 0; round < ORDERS; round++) {
         grow(random, source, small.disk);
         for (const { file } of source.segments) {
           large.disk.put(`data/log/${file}`, small.disk.readFile(`data/log/${file}`));
         }
+
         if (chance(random, 0.2)) start = randomInteger(random, start, source.nextOffset >> 1);
         const rules = { ...randomRules(random), minCleanableDirtyRatio: 0 };
         const next = { ...orderTo(source, rules), logStartOffset: start as Offset };
         model.compact(next, source.records);
+
         for (const { compacted } of [small, large]) {
           const fresh = source.segments.filter(
             ({ firstIndex }) => firstIndex > compacted.upTo.index,

@@ -87,18 +87,21 @@ describe("a key file", () => {
       const files = new Files();
       const keys = randomKeys(count, count);
       const from = 2 ** 32 - 100;
+
       const file = await files.write(from, keys);
       expect(file).toMatchObject({
         ...rangeOf(from, from + count),
         pairs: count,
         bytes: keyFileBytes(count),
       });
+
       const cache = new KeyBlockCache();
       for (let key = 0; key < 310; key++) {
         const offsets = keys.flatMap((one, at) => (one === key ? from + at : []));
         const offset = offsets.at(-1);
         const newest = await files.find((search) => search.newest(file, digestOf(key)), cache);
         expect(newest).toEqual(offset && { offset, isTombstone: isTombstone(offset) });
+
         const middle = Offset(from + (count >> 1));
         const later = await files.find(
           (search) => search.offsets(file, digestOf(key), middle, 500),

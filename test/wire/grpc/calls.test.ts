@@ -45,6 +45,7 @@ describe("A stream that the node ends with an error", () => {
       for (let nextOffset = 1; nextOffset <= MESSAGES; nextOffset++) call.write({ nextOffset });
       endStream(call, new LogError("OFFSET_TRIMMED", "gone: é", { logStartOffset: 200 }));
     });
+
     const range = { fromOffset: 0, rawFrames: true, maxBytes: 0, minHighWatermark: undefined };
     const request = { ...range, consistency: "CONSISTENCY_LOCAL" } as const;
     const seen: number[] = [];
@@ -55,6 +56,7 @@ describe("A stream that the node ends with an error", () => {
         await new Promise((resolve) => setImmediate(resolve));
       }
     };
+
     await expect(reading()).rejects.toMatchObject({
       code: "OFFSET_TRIMMED",
       message: "gone: é",

@@ -18,6 +18,7 @@ describe("Many cancelled calls", () => {
     const connections = new NodeConnections();
     onTestFinished(() => connections.close());
     const channel = connections.channel(cluster.addressOf("n1"), undefined);
+
     const openTail = async () => {
       for (;;) {
         const tail = channel.serverStream("Tail", TAIL, new AbortController().signal);
@@ -30,13 +31,16 @@ describe("Many cancelled calls", () => {
         }
       }
     };
+
     const lasting = (await openTail()).next().catch((thrown: unknown) => thrown);
     const readers = Array.from({ length: 50 }, async () => {
       for (let i = 0; i < 40; i++) await (await openTail()).return();
     });
     await Promise.all(readers);
+
     const [service] = cluster.services;
     expect(service?.port.connections.count).toBeLessThanOrEqual(3);
+
     service?.nodeService.close();
     expect(await lasting).toMatchObject({ code: "CLOSED" });
   });

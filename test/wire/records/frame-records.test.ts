@@ -39,7 +39,9 @@ describe("raw frames", () => {
       frame(5, 12, [], { type: "noop", count: 0 }),
       frame(6, 12, ["c"]),
     ]);
+
     const records = recordsOf(bytes);
+
     expect(records.map(({ value, ...rest }) => ({ value: String(value), ...rest }))).toEqual([
       {
         offset: 10,
@@ -87,6 +89,7 @@ describe("raw frames", () => {
 
   it("are refused when any byte is changed or missing", () => {
     const bytes = Buffer.concat([frame(4, 10, ["a", "b"]), frame(5, 12, ["c"])]);
+
     const expectCorrupt = (corrupted: Uint8Array, what: string): void => {
       let thrown: unknown;
       try {
@@ -97,11 +100,13 @@ describe("raw frames", () => {
       expect(thrown, what).toBeInstanceOf(LogError);
       expect((thrown as LogError).code, what).toBe("CORRUPT");
     };
+
     for (let at = 0; at < bytes.length; at++) {
       const corrupted = Buffer.from(bytes);
       corrupted.writeUInt8(corrupted.readUInt8(at) ^ 0x40, at);
       expectCorrupt(corrupted, `byte ${at}`);
     }
+
     const first = frame(4, 10, ["a", "b"]).length;
     for (let length = 1; length < bytes.length; length++) {
       if (length !== first) expectCorrupt(bytes.subarray(0, length), `${length} bytes`);

@@ -45,6 +45,7 @@ describe("a record batch", () => {
         ],
       },
     ];
+
     expect(encodeRecordBatch(records).toString("hex")).toBe(
       [
         "0a04" + "12026869",

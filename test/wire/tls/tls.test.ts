@@ -260,6 +260,7 @@ describe("a TLS port", () => {
     const files = await authority.files("balsa:node:n1");
     const credentials = await TlsCredentials.load(files);
     const { port, callers } = await serve(credentials);
+
     const removed = deferred<void>();
     const hello = deferred<void>();
     const relay = createServer((client) => {
@@ -275,17 +276,21 @@ describe("a TLS port", () => {
     closing.push(relay);
     await once(relay, "listening");
     const { port: relayPort } = relay.address() as AddressInfo;
+
     const alice = await authority.load("balsa:client:alice");
     const called = call(relayPort, alice, { address: `127.0.0.1:${relayPort}` });
     await hello.promise;
+
     const next = await stranger.files("balsa:node:n1");
     for (const name of ["ca", "cert", "key"] as const) {
       writeFileSync(files[name], readFileSync(next[name]));
     }
     expect(await credentials.refresh()).toBe(true);
+
     removed.resolve();
     const socket = await called;
     await until(() => callers.length === 1);
+
     expect(callers[0]).toEqual({
       name: undefined,
       fault: "its certificate is from an authority that is not trusted any more",

@@ -234,6 +234,7 @@ describe("an entry after the last checkpoint that no node has intact", () => {
       await bench.corrupt([await bench.indexOf(2)]);
       await bench.startAll();
       await bench.lost();
+
       // Leaders come and go: the answer must be the same in every role.
       for (let round = 0; round < 10; round++) {
         for (const node of bench.nodes) {
@@ -244,6 +245,7 @@ describe("an entry after the last checkpoint that no node has intact", () => {
         }
         await bench.simulation.runFor(300);
       }
+
       bench.simulation.kill(bench.host("n1"));
       bench.flip("n1");
       await bench.restarted(bench.host("n1"));

@@ -57,10 +57,12 @@ describe("the key index on a failing disk", () => {
       const { simulation } = cluster;
       const random = simulation.fork();
       const below = (limit: number) => randomInteger(random, 0, limit - 1);
+
       for (let round = 0; round < byTier(12, 24); round++) {
         await cluster.fill(below(20), 1 + below(9));
         const host = simulation.hosts[below(3)] as SimHost;
         const log = await cluster.leadingLog();
+
         const action = below(5);
         if (action === 0) await cluster.change({ keyIndex: below(3) > 0 });
         else if (action === 1) {
@@ -75,6 +77,7 @@ describe("the key index on a failing disk", () => {
           await cluster.restarted(host);
         }
       }
+
       await cluster.change({ keyIndex: true });
       await cluster.expectRight();
       await simulation.runFor(15_000);

@@ -188,24 +188,29 @@ describe("a log with key.index", () => {
       const cluster = await IndexedCluster.with(10, { ...REMOTE, keyIndex });
       const { fetched, store } = cluster.shared;
       const objects = () => [...(store?.objects.keys() ?? [])];
+
       const joining = await cluster.follower();
       cluster.simulation.kill(joining);
       await cluster.fill(100);
       await cluster.simulation.runFor(15_000);
+
       await cluster.change({ keyIndex: true });
       await cluster.simulation.runFor(5000);
       const keyFiles = objects().filter((name) => name.endsWith(".keys"));
       expect(keyFiles.length).toBeGreaterThan(8);
+
       const corrupt = keyFiles[2] as string;
       store?.objects.get(corrupt)?.fill(1, 4100, 4110);
       await cluster.restarted(joining);
       await cluster.indexed();
+
       const read = fetched.filter(
         (one) => one.startsWith(joining.nodeId) && !one.endsWith(".keys"),
       );
       const old = read.filter((one) => one < `${joining.nodeId} ${keyFiles[6]}`);
       expect([...new Set(old)]).toEqual([`${joining.nodeId} ${corrupt.replace(".keys", "")}`]);
       await cluster.expectRight();
+
       await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(100)));
       await cluster.until("the key files are deleted", () =>
         keyFiles.slice(0, 8).every((name) => !objects().includes(name)),

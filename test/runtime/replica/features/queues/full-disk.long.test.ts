@@ -126,17 +126,20 @@ describe("A queue on nearly full disks", () => {
         if ((host === leader) === (tight === "leader")) leaveFree(host, 0.625 * markBytes);
       }
       await simulation.runFor(2000);
+
       const worker = await RawWorker.join(cluster, { maxAttempts: 1000, places: 30 });
       for (let round = 0; round < 100; round++) {
         worker.report(round % 30, `${round}`.repeat(100));
         await simulation.runFor(100);
       }
+
       expect(worker.closed.length).toBeGreaterThan(5);
       expect(worker.closed.length).toBeLessThan(60);
       for (const { disk } of simulation.hosts) {
         expect(disk.freeBytes).toBeGreaterThan(markBytes / 4);
       }
       expect(worker.waitsForSpace).toMatch(/^no job can be started or closed, because too little/);
+
       simulation.kill(leader);
       await cluster.restarted(leader);
       await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(30)));

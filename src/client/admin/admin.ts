@@ -44,7 +44,7 @@ export interface Admin extends QueueAdmin {
   /**
    * Returns the log's replicated settings. They include every change that has been acknowledged.
    */
-  settings(options?: CallOptions): Promise<LogSettings>;
+  settings(options?: MemberOptions): Promise<LogSettings>;
   /** Changes the given settings. Resolves with all settings when the change is in force. */
   changeSettings(changes: Partial<LogSettings>, options?: CallOptions): Promise<LogSettings>;
   /** Moves the log start forward, at most to the high watermark. Deletes whole segments only. */
@@ -75,7 +75,7 @@ export interface Admin extends QueueAdmin {
    * Returns the members as the leader knows them. They are marked `unconfirmed` if no majority has
    * answered the leader.
    */
-  members(options?: CallOptions): Promise<readonly ClusterMember[]>;
+  members(options?: MemberOptions): Promise<readonly ClusterMember[]>;
   /** Adds a learner, which receives the log but does not vote. */
   addMember(
     member: NewMember,
@@ -115,7 +115,7 @@ export interface Admin extends QueueAdmin {
     options?: CallOptions,
   ): Promise<{ readonly leaderId: string; readonly term: number }>;
   /** Lists the named producers and groups of the log. Fails unless a majority confirms the list. */
-  names(options?: CallOptions): Promise<Names>;
+  names(options?: MemberOptions): Promise<Names>;
   /**
    * Sets the position of a group, and creates the group if it is new. Its members restart at that
    * position. Resolves with the offset of the next record.

@@ -1,29 +1,21 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { measureCommands } from "./bench/commands.ts";
-import { measureCrowds } from "./bench/crowds/measure-crowds.ts";
 import { DISKS, rerunOnDisks } from "./bench/emulated-disks.ts";
 import { measureFailover } from "./bench/failover.ts";
 import { compareFigures } from "./bench/figure.ts";
 import { measureIdle } from "./bench/idle.ts";
-import { measureJobs } from "./bench/jobs/measure-jobs.ts";
-import { measureKafkaPort } from "./bench/kafka-port/measure-kafka-port.ts";
-import { measureKeys } from "./bench/keys.ts";
 import { describeMachine } from "./bench/machine.ts";
 import { buildLibraries } from "./bench/machines/libraries.ts";
-import { measureBesideImport } from "./bench/many-logs/measure-beside-import.ts";
 import { measureLogsGrowth } from "./bench/many-logs/measure-growth.ts";
 import { measureLogsStart } from "./bench/many-logs/measure-start.ts";
 import { measureOpen } from "./bench/open/measure-open.ts";
 import { type BenchOptions, parseBenchOptions, USAGE } from "./bench/options.ts";
 import { summarizeProfiles } from "./bench/profile-summary.ts";
-import { measureRecovery } from "./bench/recovery/measure-recovery.ts";
 import { measureAppendCost } from "./bench/relay/measure-append-cost.ts";
 import { allFigures, type BenchReport, printReport } from "./bench/report.ts";
 import { withRunFolder } from "./bench/run-folder.ts";
 import { installedSystems } from "./bench/peers/subjects.ts";
-import { measureScale } from "./bench/scale/measure-scale.ts";
-import { measureEncryption, measureTls } from "./bench/security.ts";
 import { comparesLibraries } from "./bench/slices/contests.ts";
 import { headlineTable } from "./bench/slices/headlines.ts";
 import { measureContests } from "./bench/slices/measure-contests.ts";
@@ -35,7 +27,7 @@ function profileFlags(profile: string | undefined, name: string): readonly strin
 }
 
 async function measureAll(options: BenchOptions): Promise<BenchReport> {
-  const { names, directory, seconds, rounds, profile } = options;
+  const { names, directory, rounds, profile } = options;
   const machine = describeMachine(DISKS[0] ?? directory);
   if (machine.fileSystem === "tmpfs") {
     console.error(`${directory} is in memory: its syncs cost nothing. Choose --dir.`);
@@ -45,14 +37,9 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const others = compared.every(comparesLibraries) ? [] : installedSystems();
   const libraries = compared.some(comparesLibraries) ? buildLibraries(directory) : [];
   const profiled = { ...options, nodeFlags: (name: string) => profileFlags(profile, name) };
-  const recovery = await measureRecovery(others, options);
-  const lacksKafka = options.peers && !others.some(({ name }) => name.startsWith("Kafka"));
-  const kafkaPort = lacksKafka ? [] : await measureKafkaPort(profiled);
   const contests = await measureContests({ servers: others, libraries }, profiled);
   const logsGrowth = await measureLogsGrowth(profiled);
   const logsStart = await measureLogsStart(others, profiled);
-  const besideImport = await measureBesideImport(others, profiled);
-  const jobs = await measureJobs(profiled);
   const opened = await measureOpen(options);
   // Each of these runs on its own cluster, with nothing else beside it.
   const own = { directory: join(directory, "own") };
@@ -60,48 +47,24 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   const kills = names.has("failover")
     ? await withCluster(own, (cluster) => measureFailover(cluster, options.kills))
     : [];
-  const scale = await measureScale({ ...profiled, directory: join(directory, "scale") });
   const commands = names.has("commands")
     ? await withCluster(own, (cluster) => measureCommands(cluster, directory, rounds))
     : [];
   const idle = names.has("idle") ? await withCluster(own, measureIdle) : [];
-  const tls = names.has("tls") ? await measureTls(own.directory, seconds, rounds) : [];
-  const encryption = names.has("encryption")
-    ? await measureEncryption(own.directory, seconds, rounds)
-    : [];
-  const crowds = names.has("crowds") ? await measureCrowds({ ...options, ...own }) : [];
-  const keys = names.has("keys")
-    ? await measureKeys(own.directory, rounds, profiled.nodeFlags)
-    : [];
   return {
     machine,
     node: process.version,
-    settings: {
-      secondsPerRun: seconds,
-      rounds,
-      slices: options.slices,
-      recordBytes: 100,
-      directory,
-    },
-    figures: allFigures({ kills, scale }, [
+    settings: { rounds, slices: options.slices, recordBytes: 100, directory },
+    figures: allFigures(kills, [
       ...appendCost,
       ...contests,
       ...logsStart,
-      ...besideImport,
       ...logsGrowth,
-      ...recovery,
-      ...jobs,
       ...opened,
       ...commands,
       ...idle,
-      ...tls,
-      ...encryption,
-      ...keys,
-      ...crowds,
-      ...kafkaPort,
     ]),
     kills,
-    scale,
   };
 }
 

@@ -9,7 +9,7 @@ const value = Buffer.alloc(recordBytes, "a");
 const records = Array.from({ length: recordsPerAppend }, () => ({ value }));
 const ownEntry = { batchRecords: recordsPerAppend, maxInFlight: inFlight };
 
-const client = await connect({ endpoints: endpoints.split(","), tls: load.tls });
+const client = await connect({ endpoints: endpoints.split(",") });
 const producer = client.producer(load.ownEntry === true ? ownEntry : {});
 
 function append(): Promise<unknown> {

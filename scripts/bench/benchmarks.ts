@@ -41,7 +41,6 @@ export const BENCHMARKS = [
 
   // Do the plans for CPU and memory in docs/guide/deploy.md hold, and can the limit of logs rise?
   { name: "idle", sentence: "CPU time and memory of idle nodes." },
-  { name: "memory", sentence: "The highest memory of a node under load." },
   {
     name: "logs-growth",
     sentence: "Memory, idle CPU, failover and the restart of all nodes with 256 logs and with 100.",
@@ -51,45 +50,18 @@ export const BENCHMARKS = [
     sentence: "Time to create 100 logs, and time and CPU time to restart all nodes with them.",
   },
 
-  // Is an import slowed down enough, or too much, while another log is in use?
-  { name: "logs-import", sentence: "Delivery in a quiet log beside a bulk import." },
-
   // May a change to the waking of readers stay, or do idle clients now slow down appends?
   {
     name: "quiet-tails",
     sentence: "One append at a time, while 500 or 5000 tails follow other keys.",
-  },
-  {
-    name: "crowds",
-    sentence: "CPU time of an append beside 1 and 1000 watches, groups, queues and the like.",
   },
 
   // Should a reader that needs low latency connect to the leader?
   { name: "delivery", sentence: "Time from an append until another client has it." },
   { name: "linearizable-get", sentence: "Latency of a linearizable read of a key." },
 
-  // Are the reads ahead and the caches of a large log of the right size?
-  {
-    name: "tail",
-    sentence: "One reader at a follower: raw frames from cold files, and decoded records.",
-  },
-  { name: "lookup", sentence: "Disk reads of a lookup by offset and by time." },
-
-  // How long must a rolling restart, or the replacement of a disk, wait for each node?
-  { name: "restart", sentence: "Time until a killed follower serves again." },
-  { name: "catch-up", sentence: "How fast a wiped follower catches up." },
-
-  // How much more CPU should an operator plan before turning these on?
-  { name: "tls", sentence: "A cluster with TLS beside one without." },
-  { name: "encryption", sentence: "A cluster that encrypts its records beside one that does not." },
-
   // Can the key index serve a large log, or does it need another layout?
-  { name: "keys", sentence: "Lists by prefix and gets in a log of a million keys." },
   { name: "key-history", sentence: "Time to read the 100 records of one key." },
-  {
-    name: "history-growth",
-    sentence: "Time of key-history among 10 million records and a million.",
-  },
 
   // Does a pipeline need batches()?
   {
@@ -99,39 +71,11 @@ export const BENCHMARKS = [
 
   // May a change to the way in which jobs are given to workers stay?
   { name: "job-delivery", sentence: "Time from an append until a handler runs." },
-  { name: "ordered-jobs", sentence: "How busy order by key keeps workers of slow jobs." },
-
-  // Can the state of a queue stay in memory and in checkpoints?
-  {
-    name: "queue-growth",
-    sentence: "Memory and restart of a node after a million jobs and after 100 000.",
-  },
-  {
-    name: "waiting-jobs",
-    sentence: "CPU, memory and failover of a queue beside 200 000 waiting jobs and none.",
-  },
-
-  // Should a program use Kafka, the Kafka port, or Balsa's own client?
-  {
-    name: "kafka-append",
-    sentence: "One append at a time by Kafka's Java client, to the Kafka port and to Kafka.",
-  },
-  { name: "kafka-batches", sentence: "Batches of 1000 records by the same client." },
-  {
-    name: "kafka-read",
-    sentence: "Reading through the Kafka port, beside Balsa's own client and beside Kafka.",
-  },
 
   // Is balsa/node fast enough for a state machine, or does it need a library in Go?
   { name: "machine-rate", sentence: "1024 commands in flight to a state machine." },
   { name: "machine-command", sentence: "One command at a time, until it is applied." },
   { name: "machine-read", sentence: "A linearizable read of a state machine." },
-
-  // Do the timeouts and retries let a cluster recover in a small container?
-  {
-    name: "recovery",
-    sentence: "Time until nodes with a CPU limit serve their load again after a pause.",
-  },
 
   // Does open() need a cache of compiled code, as `balsa start` has?
   { name: "open-start", sentence: "CPU time until the first append through open()." },

@@ -5,7 +5,7 @@ export interface Figure {
   readonly name: BenchmarkName;
   /** Together with `name` it identifies the figure, also in the file of an earlier run. */
   readonly what: string;
-  readonly unit: "/s" | "ms" | "us" | "MB/s" | "MiB" | "%" | "reads" | "functions" | "calls";
+  readonly unit: "/s" | "ms" | "us" | "MiB" | "%" | "functions" | "calls";
   readonly better: "higher" | "lower";
   /** The goal for the ratio if there is one, and otherwise for the value. */
   readonly goal?: number;
@@ -103,7 +103,7 @@ const LEAST_CHANGE_OF_ONE = 0.25;
 
 /** Absolute rates and times cannot be compared between runs, because a machine's speed varies. */
 function isComparable({ against, unit }: Figure): boolean {
-  return against !== undefined || ["MiB", "%", "reads", "functions", "calls"].includes(unit);
+  return against !== undefined || ["MiB", "%", "functions", "calls"].includes(unit);
 }
 
 /**

@@ -1,17 +1,23 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "#dist/chaos/process-cluster.js";
-import { HEAVY_LOADS } from "./load.ts";
-import { runLoad } from "./child.ts";
+import { runScript } from "./child.ts";
 import { cpuTimesUs } from "./cpu-time.ts";
 import type { Figure } from "./figure.ts";
-import { memoryOf } from "./scale/process-figures.ts";
+import type { Load } from "./load.ts";
+import { memoryOf } from "./process-figures.ts";
 
 /** After the start the compiler and the collector still have work. */
 const SETTLE_MS = 10_000;
 const MEASURED_MS = 20_000;
 
 /** This much load fills some sealed segments, which the nodes read again and again. */
-const LOG_SECONDS = 15;
+const FILLING: Load = {
+  inFlight: 1024,
+  recordsPerAppend: 1,
+  recordBytes: 100,
+  ownEntry: true,
+  seconds: 15,
+};
 
 /** Returns the CPU use of all nodes together, in percent of one core. */
 export async function shareOfCore(
@@ -31,7 +37,7 @@ export async function measureIdle(cluster: ProcessCluster): Promise<readonly Fig
   const { pids } = cluster;
   const share = await shareOfCore(pids);
   const rssMib = Math.max(...pids.map((pid) => memoryOf(pid).rssMib));
-  await runLoad(cluster, { ...HEAVY_LOADS["own-entries"], seconds: LOG_SECONDS });
+  await runScript("balsa-load", [String(cluster.endpoints), JSON.stringify(FILLING)], []);
   const shareWithLog = await shareOfCore(pids);
   return [
     {

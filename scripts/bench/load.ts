@@ -1,4 +1,3 @@
-import type { TlsFiles } from "balsa";
 import { percentile } from "./percentile.ts";
 
 /** One measurement: what is appended, how, and for how long. */
@@ -11,19 +10,11 @@ export interface Load {
   readonly recordBytes: number;
   /** If true, each append is its own entry. Otherwise Balsa's producer has its default options. */
   readonly ownEntry?: boolean;
-  /** Files with which Balsa's client uses TLS. */
-  readonly tls?: TlsFiles;
   /** How long the client appends before it is measured. The default is 1. */
   readonly warmUpSeconds?: number;
   /** The duration of the measurement. */
   readonly seconds: number;
 }
-
-/** Loads that keep the nodes busy, with an entry for each append. */
-export const HEAVY_LOADS = {
-  "own-entries": { inFlight: 1024, recordsPerAppend: 1, recordBytes: 100, ownEntry: true },
-  batches: { inFlight: 16, recordsPerAppend: 1000, recordBytes: 100, ownEntry: true },
-} as const satisfies Record<string, Omit<Load, "seconds">>;
 
 /**
  * What the client measured. Rates and latencies are those of the appends that were due during the
@@ -35,11 +26,6 @@ export interface LoadResult {
   readonly p99Ms: number;
   /** The number of all acknowledged appends, including the warm-up. */
   readonly allAppends: number;
-}
-
-/** One run: what the client measured, and the CPU time that an append cost all nodes. */
-export interface Run extends LoadResult {
-  readonly nodesCpuUs: number;
 }
 
 /** Times the appends of one run. */

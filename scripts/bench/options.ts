@@ -4,8 +4,6 @@ import { repositoryPath } from "../support/repository-path.ts";
 import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS } from "./benchmarks.ts";
 import { DISK_KINDS, type DiskKind } from "./emulated-disks.ts";
 import { columns } from "./figure.ts";
-import { JOB_BENCHMARKS } from "./jobs/measure-jobs.ts";
-import { isPortLoad } from "./kafka-port/loads.ts";
 import { comparesLibraries, isContest } from "./slices/contests.ts";
 import { HEADLINES } from "./slices/headlines.ts";
 import { SLICE_SECONDS } from "./slices/turns.ts";
@@ -17,19 +15,14 @@ export const USAGE = `usage: npm run bench -- [options]
 Measures a running cluster of three nodes.
 
   --headlines       the main figures, beside etcd and NATS, in about ten minutes
-  --only NAME,NAME  only these benchmarks; failover, recovery, waiting-jobs, crowds, record-sizes,
-                    …-growth and open-… run only when named, and kafka-…, which need a JDK
-                    and Maven, when named or with --peers
-  --peers           etcd, NATS, Kafka and hashicorp/raft beside Balsa, where they are installed;
+  --only NAME,NAME  only these benchmarks; failover, logs-growth, record-sizes and open-… run
+                    only when named
+  --peers           etcd, NATS and hashicorp/raft beside Balsa, where they are installed;
                     without --only, the benchmarks that compare with them
-  --gigabytes N     long logs of N GB besides those of 1 GB, for tail, restart, memory, catch-up
-                    and lookup
   --kills N         leaders killed for failover (default 10)
-  --cpus N          the limit of each node for recovery, in cores (default: twice what it needs)
-  --seconds N       measured seconds of each run, after one of warm-up (default 4)
   --rounds N        runs of each figure; the median counts (default 3)
   --slices N        turns of ${SLICE_SECONDS} seconds for each system (default 7); they replace
-                    --seconds and --rounds in the benchmarks with a *; open-… have shorter turns
+                    --rounds in the benchmarks with a *; open-… have shorter turns
   --dir DIR         where the run makes its temporary folder: a real disk (default data/bench)
   --disk KIND       an emulated disk for each node of each system: slow has flushes of 3 ms,
                     narrow writes 125 MB/s, and slow-narrow has both; it needs root on Linux
@@ -47,30 +40,19 @@ ${columns(ROWS).join("\n")}`;
 
 /** These benchmarks run only if they are named, because they take minutes or need SQLite. */
 const WHEN_NAMED: readonly BenchmarkName[] = [
-  "crowds",
   "failover",
-  "history-growth",
   "logs-growth",
   "open-appends",
   "open-memory",
   "open-read",
   "open-run",
   "open-start",
-  "queue-growth",
   "record-sizes",
-  "recovery",
-  "waiting-jobs",
 ];
 
 /** Tells whether this benchmark belongs to those that `--peers` runs. */
 function hasPeers(name: BenchmarkName): boolean {
-  return (
-    isContest(name) ||
-    name === "recovery" ||
-    (name.startsWith("logs-") && name !== "logs-growth") ||
-    JOB_BENCHMARKS.has(name) ||
-    isPortLoad(name)
-  );
+  return isContest(name) || name === "logs-start";
 }
 
 export interface BenchOptions {
@@ -82,11 +64,6 @@ export interface BenchOptions {
   readonly headlines: boolean;
   /** The number of leaders to kill for `failover`. */
   readonly kills: number;
-  /** The limit of each node for `recovery`, in cores, instead of one that fits the machine. */
-  readonly cpus: number | undefined;
-  /** Lengths of the long logs. */
-  readonly gigabytes: readonly number[];
-  readonly seconds: number;
   readonly rounds: number;
   /** The number of short measurements (slices) per system when systems are compared in turns. */
   readonly slices: number;
@@ -128,12 +105,9 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
       headlines: { type: "boolean", default: false },
       only: { type: "string" },
       peers: { type: "boolean", default: false },
-      seconds: { type: "string", default: "4" },
       rounds: { type: "string", default: "3" },
       slices: { type: "string", default: "7" },
       kills: { type: "string", default: "10" },
-      cpus: { type: "string" },
-      gigabytes: { type: "string", default: "1" },
       dir: { type: "string", default: repositoryPath("data/bench") },
       disk: { type: "string" },
       against: { type: "string", multiple: true, default: [] },
@@ -161,13 +135,10 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
 
   const usual = BENCHMARK_NAMES.filter((name) => !WHEN_NAMED.includes(name) && fits(name));
   return {
-    names: new Set(named ?? usual.filter(values.peers ? hasPeers : (name) => !isPortLoad(name))),
+    names: new Set(named ?? (values.peers ? usual.filter(hasPeers) : usual)),
     headlines,
     peers: values.peers || headlines,
     kills: Math.ceil(positive("kills", values.kills)),
-    cpus: values.cpus === undefined ? undefined : positive("cpus", values.cpus),
-    gigabytes: [...new Set([1, positive("gigabytes", values.gigabytes)])].sort((a, b) => a - b),
-    seconds: positive("seconds", values.seconds),
     rounds: Math.ceil(positive("rounds", values.rounds)),
     slices: Math.ceil(positive("slices", values.slices)),
     directory: resolve(values.dir),

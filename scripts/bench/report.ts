@@ -2,8 +2,6 @@ import { BENCHMARK_NAMES } from "./benchmarks.ts";
 import { failoverFigures, failoverLine, type Kill } from "./failover.ts";
 import { type Figure, figureTable } from "./figure.ts";
 import type { Machine } from "./machine.ts";
-import type { ScaleFigures } from "./scale/figures.ts";
-import { scaleFigures, scaleLines } from "./scale/scale-lines.ts";
 
 /** The report that `--out` writes and `--json` prints. */
 export interface BenchReport {
@@ -13,27 +11,19 @@ export interface BenchReport {
   /** All figures that have a goal or a comparison. */
   readonly figures: readonly Figure[];
   readonly kills: readonly Kill[];
-  /** The benchmarks of long logs. */
-  readonly scale: ScaleFigures;
 }
 
 /** All figures, in the order of `BENCHMARKS`. */
-export function allFigures(
-  { kills, scale }: Pick<BenchReport, "kills" | "scale">,
-  others: readonly Figure[],
-): readonly Figure[] {
+export function allFigures(kills: readonly Kill[], others: readonly Figure[]): readonly Figure[] {
   const place = ({ name }: Figure): number => BENCHMARK_NAMES.indexOf(name);
-  return [
-    ...(kills.length === 0 ? [] : failoverFigures(kills)),
-    ...scaleFigures(scale),
-    ...others,
-  ].toSorted((a, b) => place(a) - place(b));
+  return [...(kills.length === 0 ? [] : failoverFigures(kills)), ...others].toSorted(
+    (a, b) => place(a) - place(b),
+  );
 }
 
 export function printReport(report: BenchReport): string {
-  const { machine, node, settings, figures, kills, scale } = report;
+  const { machine, node, settings, figures, kills } = report;
   const listed = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
-  const details = [...(kills.length === 0 ? [] : [failoverLine(kills)]), ...scaleLines(scale)];
   return [
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGib} GiB, Linux ${machine.kernel}, ` +
       `${machine.fileSystem}, Node ${node}`,
@@ -41,6 +31,6 @@ export function printReport(report: BenchReport): string {
       `${machine.fdatasyncPreallocatedMs} ms (preallocated)`,
     listed.join(" "),
     ...(figures.length === 0 ? [] : ["", ...figureTable(figures)]),
-    ...(details.length === 0 ? [] : ["", ...details]),
+    ...(kills.length === 0 ? [] : ["", failoverLine(kills)]),
   ].join("\n");
 }

@@ -11,9 +11,6 @@ export interface Broker {
   readonly peer: string;
 }
 
-/** With this setting a replica syncs every batch before it counts as written. */
-export const FLUSH_ALWAYS = "log.flush.interval.messages=1";
-
 /** Returns the lines of a config file. Every topic is on all brokers, and needs a majority. */
 export function brokerConfig(
   broker: Broker,

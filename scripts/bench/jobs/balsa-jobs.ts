@@ -6,12 +6,12 @@ export function balsaJobLog(endpoints: readonly string[], log: Log, value: Uint8
   const producer = log.producer();
   return {
     append: (keys) => producer.appendBatch(keys.map((key) => ({ key, value }))),
-    work: async (handler, { places, byKey }) => {
+    work: async (handler, { places }) => {
       const connecting = Array.from({ length: WORKERS }, () => connect({ endpoints }));
       const clients = await Promise.all(connecting);
       const stop = new AbortController();
       const working = clients.map(async (client) => {
-        const queue = client.log(log.name).queue("bench", { order: byKey ? "key" : undefined });
+        const queue = client.log(log.name).queue("bench");
         const options = { concurrency: places, signal: stop.signal };
         await queue.work(({ offset }) => handler(offset), options);
         await client.close();

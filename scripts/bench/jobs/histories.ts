@@ -2,7 +2,7 @@ import { oneAtATime } from "../slices/timing.ts";
 import { fill, type JobLog } from "./job-log.ts";
 
 export const HISTORY_RECORDS = 100;
-const READS = 50;
+const WARM_UPS = 50;
 /** This prime spreads the keys that are read over the batches. */
 const KEY_STEP = 7919;
 
@@ -22,12 +22,8 @@ export class Histories {
     const keys = records / HISTORY_RECORDS;
     await fill(log, { to: records }, (offset) => keyOf(offset % keys));
     const histories = new Histories(log, keys);
-    await histories.medianMs();
+    await oneAtATime(WARM_UPS, () => histories.nextMs());
     return histories;
-  }
-
-  async medianMs(): Promise<number> {
-    return (await oneAtATime(READS, () => this.nextMs())).p50Ms;
   }
 
   /**

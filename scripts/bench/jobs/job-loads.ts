@@ -1,7 +1,6 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { deferred } from "#dist/common/promises.js";
 import type { Timed } from "../slices/timing.ts";
-import { fill, type Handler, type JobLog, type WorkerOptions, WORKERS } from "./job-log.ts";
+import { type Handler, type JobLog, type WorkerOptions } from "./job-log.ts";
 
 const MANY_PLACES: WorkerOptions = { places: 64 };
 
@@ -30,15 +29,6 @@ async function workOff(
   throw new Error(`not every job from ${from} to ${to} ran exactly once`);
 }
 
-/** Appends empty jobs, and works them off. */
-export async function runEmptyJobs(
-  log: JobLog,
-  offsets: { readonly from: number; readonly to: number },
-): Promise<void> {
-  await fill(log, offsets, () => "job");
-  await workOff(log, offsets, MANY_PLACES, () => undefined);
-}
-
 /** Measures how fast empty handlers work off a backlog, from the first job to the last outcome. */
 export async function emptyJobsPerSecond(
   log: JobLog,
@@ -65,30 +55,4 @@ export async function startJobDelivery(log: JobLog): Promise<Timed> {
     next++;
     return atMs - startMs;
   };
-}
-
-const ORDERED = { keys: 1000, burst: 5, jobMs: 200, places: 16 } as const;
-
-/** The rate of {@link orderedJobsPerSecond} if no place were ever free. */
-export const IDEAL_ORDERED_PER_SECOND = (1000 * WORKERS * ORDERED.places) / ORDERED.jobMs;
-
-/**
- * Measures slow jobs whose keys come in bursts, from the first handler to the last stored outcome.
- * @throws Error if a job begins before the previous one of its key has ended
- */
-export async function orderedJobsPerSecond(log: JobLog): Promise<number> {
-  const { keys, burst, jobMs, places } = ORDERED;
-  const offsets = { from: 0, to: keys * burst };
-  await fill(log, offsets, (offset) => `key-${Math.floor(offset / burst)}`);
-  const ended = new Set<number>();
-  const early: number[] = [];
-  let startMs: number | undefined;
-  await workOff(log, offsets, { places, byKey: true }, async (offset) => {
-    startMs ??= performance.now();
-    if (offset % burst > 0 && !ended.has(offset - 1)) early.push(offset);
-    await sleep(jobMs);
-    ended.add(offset);
-  });
-  if (early.length > 0) throw new Error(`job ${early[0]} overtook the previous one of its key`);
-  return (1000 * offsets.to) / (performance.now() - (startMs ?? 0));
 }

@@ -6,8 +6,6 @@ export type Handler = (offset: number) => Promise<void> | void;
 export interface WorkerOptions {
   /** The number of jobs that one worker may have at once. */
   readonly places: number;
-  /** Whether the jobs of a key run in order. Only Balsa supports this. */
-  readonly byKey?: boolean;
 }
 
 /** A log whose records have keys, and are the jobs of one queue. */
@@ -23,7 +21,7 @@ export interface JobLog {
   readonly history: (key: string) => Promise<readonly number[]>;
 }
 
-export const BATCH_RECORDS = 100;
+const BATCH_RECORDS = 100;
 /** The number of records that are appended before the next wait for acknowledgements. */
 const GROUP_RECORDS = 16 * BATCH_RECORDS;
 

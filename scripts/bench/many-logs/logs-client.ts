@@ -25,10 +25,8 @@ export interface LogsClient {
   readonly appender: (log: number) => Promise<() => Promise<unknown>>;
   /** Replaces `appender` where no append may fail, if `appender` hides failures. */
   readonly strictAppender?: (log: number) => () => Promise<unknown>;
-  /** Follows a log from its end. The returned function awaits the next record. */
-  readonly follow: (log: number) => Promise<() => Promise<unknown>>;
-  /** The node that leads a log, by default log 0: n1, n2 or n3. */
-  readonly leader: (log?: number) => Promise<string | null>;
+  /** The node that leads log 0: n1, n2 or n3. */
+  readonly leader: () => Promise<string | null>;
 }
 
 /** Opens a client. Rejects while the cluster has no leader. */
@@ -44,13 +42,7 @@ const openBalsa: OpenLogsClient = async (addresses, value) => {
       const producer = client.log(nameOf(log)).producer();
       return () => producer.append({ value });
     },
-    follow: async (log) => {
-      const followed = client.log(nameOf(log));
-      const from = { offset: (await followed.offsets()).highWatermark };
-      const records = followed.tail({ from })[Symbol.asyncIterator]();
-      return () => records.next();
-    },
-    leader: async (log = 0) => (await client.log(nameOf(log)).admin.status()).leader,
+    leader: async () => (await client.log(nameOf(0)).admin.status()).leader,
   };
 };
 
@@ -60,12 +52,9 @@ async function openerOf(system: PeerTarget["client"]): Promise<OpenLogsClient> {
   return ((await import(file)) as Record<typeof system, OpenLogsClient>)[system];
 }
 
-export async function openLogsClient(
-  { client, addresses }: PeerTarget,
-  valueBytes = RECORD_BYTES,
-): Promise<LogsClient> {
+export async function openLogsClient({ client, addresses }: PeerTarget): Promise<LogsClient> {
   const open = await openerOf(client);
-  return whenReady(() => open(addresses, Buffer.alloc(valueBytes, "a")));
+  return whenReady(() => open(addresses, Buffer.alloc(RECORD_BYTES, "a")));
 }
 
 /** Creates several logs at a time, because each waits for an election. */

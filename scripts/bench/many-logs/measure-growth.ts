@@ -6,7 +6,7 @@ import { runScript } from "../child.ts";
 import type { Figure } from "../figure.ts";
 import { shareOfCore } from "../idle.ts";
 import type { BenchOptions } from "../options.ts";
-import { memoryOf } from "../scale/process-figures.ts";
+import { memoryOf } from "../process-figures.ts";
 import type { Failover, Step } from "./logs-load.ts";
 
 const FEWER_LOGS = 100;

@@ -1,7 +1,5 @@
 import { execFileSync } from "node:child_process";
 import type { IdentityFiles } from "#dist/chaos/process-config.js";
-import { brokerCommand, brokerConfig, FLUSH_ALWAYS } from "../../real-kafka/broker.ts";
-import { kafkaHome, kafkaVersion } from "../../real-kafka/jars.ts";
 
 /** One of the three nodes of a cluster: n1, n2 or n3. */
 export interface PeerNode {
@@ -15,7 +13,7 @@ export interface PeerNode {
 
 /** What a load needs: the name of its client, and where the nodes listen. */
 export interface PeerTarget {
-  readonly client: "balsa" | "etcd" | "nats" | "kafka";
+  readonly client: "balsa" | "etcd" | "nats";
   readonly addresses: readonly string[];
   /** The files of the client, if the nodes use TLS. */
   readonly tls?: IdentityFiles | undefined;
@@ -69,16 +67,6 @@ const NATS: Program = {
   command: (path, config) => [path, "--config", config],
 };
 
-const KAFKA: Program = {
-  name: "Kafka",
-  client: "kafka",
-  find: (env) => {
-    const path = kafkaHome(env);
-    return { path, version: kafkaVersion(path) };
-  },
-  command: brokerCommand,
-};
-
 function listOf(nodes: readonly PeerNode[], text: (node: PeerNode) => string): string {
   return nodes.map(text).join(",");
 }
@@ -118,11 +106,6 @@ function natsConfig(node: PeerNode, nodes: readonly PeerNode[]): readonly string
 export const PEER_SYSTEMS: readonly PeerSystem[] = [
   { program: ETCD, variant: "", config: etcdConfig },
   { program: NATS, variant: ", sync always", config: natsConfig },
-  {
-    program: KAFKA,
-    variant: ", flush always",
-    config: (node, nodes) => brokerConfig(node, nodes, [FLUSH_ALWAYS]),
-  },
 ];
 
 /** A system whose program was found. */

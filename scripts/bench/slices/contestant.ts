@@ -6,7 +6,7 @@ import { scriptPath } from "../child.ts";
 import { cpuTimesUs } from "../cpu-time.ts";
 import { flushCount } from "../emulated-disks.ts";
 import type { Access, Subject } from "../peers/subjects.ts";
-import { memoryOf } from "../scale/process-figures.ts";
+import { memoryOf } from "../process-figures.ts";
 import type { Timing } from "./timing.ts";
 import type { SliceSteps, Workload } from "./workloads.ts";
 

@@ -108,24 +108,15 @@ describe("a comparison with an earlier run", () => {
 });
 
 describe("the options of the bench", () => {
-  it("measure everything but failover, growth and Kafka, unless --only gives names", () => {
-    const all = BENCHMARK_NAMES.filter(
-      (name) =>
-        !/^failover$|^recovery$|^crowds$|growth$|-sizes$|^waiting-|^kafka-|^open-/.test(name),
-    );
+  it("measure everything but failover, growth, sizes and open(), unless --only gives names", () => {
+    const all = BENCHMARK_NAMES.filter((name) => !/^failover$|growth$|-sizes$|^open-/.test(name));
     expect([...parseBenchOptions([]).names]).toEqual(all);
-    expect([...parseBenchOptions(["--only", "tail,Failover"]).names]).toEqual(["tail", "failover"]);
-  });
-
-  it("add a log of 1 GB to longer ones", () => {
-    expect(parseBenchOptions(["--gigabytes", "10"]).gigabytes).toEqual([1, 10]);
-    expect(parseBenchOptions([]).gigabytes).toEqual([1]);
+    expect([...parseBenchOptions(["--only", "idle,Failover"]).names]).toEqual(["idle", "failover"]);
   });
 
   it.each([
     [["--only", "all"], "--only all: there is append-rate, warm-append,"],
-    [["--gigabytes", "0"], "--gigabytes 0: not a number"],
-    [["--seconds", "soon"], "--seconds soon: not a number"],
+    [["--slices", "soon"], "--slices soon: not a number"],
     [["--rounds", "0"], "--rounds 0: not a number"],
   ])("refuse %j", (argv, message) => {
     expect(() => parseBenchOptions(argv)).toThrow(message);

@@ -19,7 +19,7 @@ describe("other systems beside Balsa", () => {
   });
 
   it("sync every write", () => {
-    const syncing = /sync_interval: always|log\.flush\.interval\.messages=1/;
+    const syncing = /sync_interval: always/;
     for (const { program, config } of PEER_SYSTEMS) {
       if (program.name !== "etcd") {
         expect(syncing.test(config(NODES[0]!, NODES).join("\n"))).toBe(true);
@@ -38,7 +38,6 @@ describe("other systems beside Balsa", () => {
     expect(missing.map((line) => line.split(/ from |, /)[0])).toEqual([
       "etcd is not installed: get a release",
       "NATS is not installed: get a release",
-      "Kafka is not installed: java is not on the PATH: get Java 17 or later",
     ]);
   });
 
@@ -54,15 +53,10 @@ describe("other systems beside Balsa", () => {
         "read-process-append",
         "empty-jobs",
         "job-delivery",
-        "ordered-jobs",
         "key-history",
         "logs-paced",
         "logs-rate",
         "logs-start",
-        "logs-import",
-        "kafka-append",
-        "kafka-batches",
-        "kafka-read",
         "steady-appends",
         "conditional-appends",
         "quiet-tails",
@@ -83,8 +77,8 @@ describe("other systems beside Balsa", () => {
 describe("The option --disk", () => {
   it("selects only the benchmarks that put each node on an emulated disk", () => {
     const { names } = parseBenchOptions(["--disk", "slow"]);
-    expect([names.has("warm-append"), names.has("tail")]).toEqual([true, false]);
-    expect(() => parseBenchOptions(["--disk", "slow", "--only", "tail"])).toThrow("--only tail");
+    expect([names.has("warm-append"), names.has("idle")]).toEqual([true, false]);
+    expect(() => parseBenchOptions(["--disk", "slow", "--only", "idle"])).toThrow("--only idle");
   });
 
   it("is also for the appends beside SQLite, unlike --against", () => {

@@ -22,13 +22,6 @@ export async function nats(addresses, value) {
     create: (log) => streams.add({ name: `log-${log}`, subjects: [`log-${log}`], num_replicas: 3 }),
     appender: async (log) => () => append(log),
     strictAppender: (log) => () => client.publish(`log-${log}`, value, { timeout: 30_000 }),
-    follow: async (log) => {
-      const { state } = await streams.info(`log-${log}`);
-      const from = { opt_start_seq: state.last_seq + 1 };
-      const ordered = await client.consumers.get(`log-${log}`, from);
-      const messages = (await ordered.consume())[Symbol.asyncIterator]();
-      return () => messages.next();
-    },
-    leader: async (log = 0) => (await streams.info(`log-${log}`)).cluster.leader,
+    leader: async () => (await streams.info("log-0")).cluster.leader,
   };
 }

@@ -25,9 +25,11 @@ export async function addExports(surface: Surface, directory: string): Promise<v
   // Behind a symbolic link, no declaration would count as the package's own.
   const root = realpathSync(directory);
   const { exports } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as Package;
+  // The schemas and the manifest are exported as plain files, which have no types.
+  const modules = Object.entries(exports).filter(([, entry]) => typeof entry !== "string");
   const folder = mkdtempSync(join(tmpdir(), "balsa-types-"));
   const config = join(folder, "tsconfig.json");
-  const files = Object.values(exports).map(({ types }) => join(root, types));
+  const files = modules.map(([, { types }]) => join(root, types));
   const options = { strict: true, module: "nodenext", types: ["node"], typeRoots: TYPE_ROOTS };
   writeFileSync(config, JSON.stringify({ files, compilerOptions: options }));
   const compiler = new API({ cwd: root });
@@ -36,7 +38,7 @@ export async function addExports(surface: Surface, directory: string): Promise<v
     if (project === undefined) throw new Error(`no declarations in ${root}`);
     const { checker, program } = project;
     const members = new Members(surface, checker, join(root, "dist"));
-    for (const [path, entry] of Object.entries(exports)) {
+    for (const [path, entry] of modules) {
       const name = join("balsa", path);
       const values = (await import(pathToFileURL(join(root, entry.default)).href)) as object;
       surface.add(`values of ${name}`, ...Object.keys(values));

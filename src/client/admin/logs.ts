@@ -84,7 +84,11 @@ export interface Logs {
 
 /** The logs of a cluster as Balsa returns them. Later releases may add members to this type. */
 export interface BalsaLogs extends Logs {
-  create(...args: Parameters<Logs["create"]>): Promise<BalsaLog>;
+  create(
+    name: string,
+    settings?: Partial<LogSettings>,
+    options?: CreateLogOptions,
+  ): Promise<BalsaLog>;
 }
 
 const TOKEN_BYTES = 8;

@@ -140,13 +140,14 @@ export class Compactor {
 
   /** Carries out the compaction that is due, if any. The next pass deletes its segments. */
   async compact(): Promise<void> {
-    const { compacted, directory, tracer } = this.#context;
+    const { compacted, directory, replay, tracer } = this.#context;
     const due = this.#dueCompaction();
     if (due === undefined) return;
     const { order, segments, last } = due;
 
     // This check comes first, because the steps below may read the whole log, after every start.
-    const skipped = compacted.trySkip(order, segments);
+    // During a replay it would report a decision by settings that later entries may replace.
+    const skipped = replay.isOver ? compacted.trySkip(order, segments) : undefined;
     if (skipped !== undefined) {
       tracer.trace("compaction.started", { upTo: order.index });
       this.#noteOutcome(order, skipped);

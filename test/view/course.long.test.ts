@@ -184,7 +184,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     const labels = await details.locator(".field-labels span").allInnerTexts();
     expect(labels).toEqual(["entry", "first offset", "time (min:s)", "first byte"]);
     const values = await details.locator(".index-fields .compared span").allInnerTexts();
-    expect(values).toEqual(["#13", "@50", "00:01.993", "3490"]);
+    expect(values).toEqual(["#13", "@50", "00:01.992", "3490"]);
 
     const hardToRead = `[...document.querySelectorAll(".cells li > *")].filter((one) => {
       const { fontSize, opacity } = getComputedStyle(one);

@@ -56,10 +56,8 @@ if (!Number.isSafeInteger(minutes) || minutes < 1) {
 await using nodes = await startCluster(3);
 console.log(`The nodes run for ${minutes} minutes in ${nodes.directory}.`);
 const end = AbortSignal.timeout(minutes * 60_000);
-const [records, usage] = await Promise.all([
-  runLoad(await nodes.connect(), end),
-  watch(nodes, end),
-]);
+const client = await nodes.connect();
+const [records, usage] = await Promise.all([runLoad(client, end), watch(nodes, end)]);
 console.log(`The group and the queue got all ${records} records. The means of ${PERIODS} periods:`);
 for (const [name, samples] of usage) {
   const means = Array.from({ length: PERIODS }, (_, period) => meanOf(samples, period));

@@ -37,12 +37,7 @@ export interface KafkaCaller {
 
 /** The calls of the client port whose work a Kafka client can ask for with the right `admin`. */
 export type AdminCall =
-  | "CreateLog"
-  | "AddPartitions"
-  | "DeleteLog"
-  | "ForgetName"
-  | "ChangeSettings"
-  | "Trim";
+  "CreateLog" | "AddPartitions" | "DeleteLog" | "ForgetName" | "ChangeSettings" | "Trim";
 
 /** The log that a fetch has read, and the offsets at which its reader may continue. */
 export interface LastRead {

@@ -21,12 +21,7 @@ export interface Proposal {
  * event. To learn Raft, it is enough to read `PaperEvent`.
  */
 export type RaftEvent =
-  | PaperEvent
-  | ThesisEvent
-  | TimingEvent
-  | RestEvent
-  | DistrustEvent
-  | FitnessEvent;
+  PaperEvent | ThesisEvent | TimingEvent | RestEvent | DistrustEvent | FitnessEvent;
 
 /** The events of the Raft paper: elections, replication and snapshots (sections 5 and 7). */
 type PaperEvent =

@@ -6,13 +6,7 @@ import type { TraceFacts } from "../trace.ts";
  * recording all give the same records, so one page and one set of lessons serve all three.
  */
 export type SceneRecord =
-  | NodeRecord
-  | EventRecord
-  | MessageRecord
-  | AppendRecord
-  | LinksRecord
-  | LookupRecord
-  | TimeRecord;
+  NodeRecord | EventRecord | MessageRecord | AppendRecord | LinksRecord | LookupRecord | TimeRecord;
 
 /**
  * The first line of a recording, and of the stream of running nodes. Each other line is a record.

@@ -24,8 +24,7 @@ import { type ImageKind, IMAGES } from "./image-recipes.ts";
 
 /** A kind of corruption to one node's files, with the image that they come from. */
 export type FileCellKind =
-  | FileCorruptionKind
-  | `${Exclude<ImageKind, "plain">} ${FileCorruptionKind}`;
+  FileCorruptionKind | `${Exclude<ImageKind, "plain">} ${FileCorruptionKind}`;
 
 /** A kind of test case. The cases of each kind are numbered. */
 export type CellKind = MatrixVariant | FileCellKind;

@@ -28,12 +28,7 @@ export interface AdminService {
 }
 
 export type NotInNamedLogAdmin =
-  | "Upgrade"
-  | "ChangeMember"
-  | "Diagnostics"
-  | "CreateLog"
-  | "AddPartitions"
-  | "DeleteLog";
+  "Upgrade" | "ChangeMember" | "Diagnostics" | "CreateLog" | "AddPartitions" | "DeleteLog";
 
 export interface WireLogSettings {
   readonly segmentBytes?: number | undefined;

@@ -8,8 +8,7 @@ import type { TlsCredentials } from "./tls.ts";
 
 /** The identity that a server's certificate must have: a host, a certain node, or any node. */
 export type ExpectedServer =
-  | { readonly address: string }
-  | { readonly address: string; readonly node: string | undefined };
+  { readonly address: string } | { readonly address: string; readonly node: string | undefined };
 
 /** Opens TLS on a connected socket. @throws Error with the address and the reason, in words */
 export function secure(

@@ -14,12 +14,7 @@ const ALL = ["n1", "n2", "n3"];
  * for the others", the configured addresses are dead, and a node cannot resolve its own old name.
  */
 type Resident =
-  | "nobody"
-  | "gone"
-  | "itself"
-  | "itself, for the others"
-  | "original"
-  | "another disk";
+  "nobody" | "gone" | "itself" | "itself, for the others" | "original" | "another disk";
 
 /** Stopped nodes, of which those in `moved` have the address `old-NAME` in the log. */
 async function stoppedCluster(moved: readonly string[], resident: Resident) {

@@ -9,7 +9,7 @@ import {
   type Symbol as TypeScriptSymbol,
   SymbolFlags,
   type Type,
-} from "typescript/unstable/sync";
+} from "typescript/sync";
 import type { Surface } from "./surface.ts";
 
 /** This depth reaches a field of a list element in the result of `client.admin.status()`. */
@@ -34,7 +34,7 @@ export async function addExports(surface: Surface, directory: string): Promise<v
   writeFileSync(config, JSON.stringify({ files, compilerOptions: options }));
   const compiler = new API({ cwd: root });
   try {
-    const [project] = compiler.updateSnapshot({ openProjects: [config] }).getProjects();
+    const [project] = compiler.createSnapshot({ openProjects: [config] }).getProjects();
     if (project === undefined) throw new Error(`no declarations in ${root}`);
     const { checker, program } = project;
     const members = new Members(surface, checker, join(root, "dist"));

@@ -68,6 +68,7 @@ describe("other systems beside Balsa", () => {
         "http-appends",
       ]),
     );
+
     expect(parseBenchOptions(["--peers", "--only", "append-cost"]).names).toEqual(
       new Set(["append-cost"]),
     );

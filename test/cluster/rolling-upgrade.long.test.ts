@@ -215,7 +215,8 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
     await using client = await present.connect({ endpoints: cluster.endpoints });
     if (!hasQueues) await expectNoQueues(cluster, hasNamedLogs);
 
-    await expectNoCounting(client, clusterVersion);
+    const canCount = clusterVersion >= SINCE_VERSION.segmentRecords;
+    if (!canCount) await expectNoCounting(client, clusterVersion);
 
     const restart = async (nodeId: string, { program = BALSA, hasRound = false } = {}) => {
       await underLoad(clients, () => cluster.kill(nodeId, "SIGTERM"));
@@ -245,8 +246,10 @@ describe.each([...UPGRADED])("a cluster of release $commit", ({ commit, clusterV
       await needsUpgrade(client.logs.create("keyed", INDEXED));
       for (const log of queueLogs) await needsUpgrade(firstJobIn(log));
     }
-    await needsUpgrade(client.admin.changeSettings(COUNTED));
-    await needsUpgrade(client.logs.create("orders", COUNTED));
+    if (!canCount) {
+      await needsUpgrade(client.admin.changeSettings(COUNTED));
+      await needsUpgrade(client.logs.create("orders", COUNTED));
+    }
     const upgraded = await underLoad(clients, () => client.admin.upgrade());
     expect(upgraded).toEqual({ clusterVersion: CLUSTER_VERSION });
     for (const log of queueLogs) expect(await firstJobIn(log)).toBe(0);

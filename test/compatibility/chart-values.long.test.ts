@@ -5,18 +5,18 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
-const RELEASE = "205b0aab";
+const RELEASES = ["205b0aab", "1333caec"];
 const FILES = ["deploy/values.yaml", "test/deploy/all-values.yaml"];
 
 /** The chart has changed these on purpose. All other fields must stay, or an upgrade may fail. */
 const CHANGED = new Set(["topologySpreadConstraints", "concurrencyPolicy", "groups"]);
 
-describe(`a values file of the chart of release ${RELEASE}`, () => {
+describe.each(RELEASES)("a values file of the chart of release %s", (commit) => {
   const released = mkdtempSync(join(tmpdir(), "balsa-chart-"));
   afterAll(() => rmSync(released, { recursive: true }));
 
   beforeAll(() => {
-    const input = execFileSync("git", ["archive", RELEASE, "deploy", ...FILES]);
+    const input = execFileSync("git", ["archive", commit, "deploy", ...FILES]);
     execFileSync("tar", ["-x", "-C", released], { input });
   });
 

@@ -8,7 +8,7 @@ import { type Client, codecs } from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 
-const RELEASE = "205b0aab";
+const RELEASES = ["205b0aab", "1333caec"];
 const ORDERS = Array.from({ length: 40 }, (_, at) => `order ${at} `.padEnd(200, "."));
 
 /** Fills several segments and a compacted log. Without `close()`, the journal has the last ones. */
@@ -35,13 +35,13 @@ async function valuesOf(log: Pick<Client, "tail">): Promise<readonly unknown[]> 
   return values;
 }
 
-describe(`a folder that \`open\` of release ${RELEASE} wrote`, () => {
+describe.each(RELEASES)("a folder that `open` of release %s wrote", (commit) => {
   it.each(["close", "kill"])("opens whole and takes more after a %s", async (ending) => {
     const directory = mkdtempSync(join(tmpdir(), "balsa-opened-"));
     onTestFinished(() => rmSync(directory, { recursive: true }));
     const words = ["--input-type=module", "--eval", PROGRAM, directory, ending, ...ORDERS];
     const { stderr } = spawnSync(process.execPath, words, {
-      cwd: new PreviousRelease(RELEASE).directory,
+      cwd: new PreviousRelease(commit).directory,
     });
     expect(String(stderr)).toBe("");
 

@@ -20,6 +20,7 @@ export const RELEASES = [
   { commit: "2fdcd24d", clusterVersion: 11 },
   { commit: "bdace309", clusterVersion: 12 },
   { commit: "205b0aab", clusterVersion: 12 },
+  { commit: "1333caec", clusterVersion: 13 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -83,11 +83,13 @@ export class PersistentConnection {
 
   /**
    * Whether the node may soon have to cut this connection without notice. A full port replaces idle
-   * connections, and the authority of replaced certificates may be the next thing to go.
+   * connections, so a crowded one keeps no further ones. And the authority of replaced certificates
+   * may be the next thing to go.
    */
   #mayBeCut(): boolean {
     const hasOldCertificates = this.#handshakeOptions !== this.#tls?.options;
-    return hasOldCertificates || this.#connections.isCrowded(this.connection.address);
+    if (hasOldCertificates) return true;
+    return this.isNew && this.#connections.isCrowded(this.connection.address);
   }
 }
 

@@ -47,6 +47,8 @@ export interface Connection {
 const HANDSHAKES_MS = 100;
 /** Connections wait for their handshakes only if these can begin within about so many periods. */
 const WAITING_PERIODS = 20;
+/** A port is crowded above this share. It is high, because new callers then reconnect each time. */
+const CROWDED = 7 / 8;
 
 /**
  * The connections of one port, within their limits. When the port is full, a new connection
@@ -106,10 +108,10 @@ export class Connections {
     return this.#maxHandshakes !== undefined;
   }
 
-  /** Whether more than half of the port is in use, or of the share of this address. */
+  /** Whether the port, or the share of this address, is nearly full. */
   isCrowded(address: string): boolean {
     const { connections, perAddress } = this.#limits;
-    return this.#open.size > connections / 2 || this.#countOf(address) > perAddress / 2;
+    return Math.max(this.#open.size / connections, this.#countOf(address) / perAddress) > CROWDED;
   }
 
   /**

@@ -218,18 +218,32 @@ describe("The HTTP port", () => {
     expect(callers.flatMap(({ statuses }) => statuses)).toEqual(Array(5).fill(200));
   });
 
-  it("keeps half of its connections, and announces the end of the others", async () => {
-    const { leader, send } = await serve(10);
+  it("keeps seven eighths of its connections, and announces the end of the others", async () => {
+    const { leader, send } = await serve(16);
 
     const kept: boolean[] = [];
     for (let i = 0; i < 20; i++) {
       const caller = send(appendOf("a"));
       await caller.answered();
       kept.push(/connection: keep-alive/i.test(caller.received));
+      if (!kept[i]) await caller.ended();
     }
 
-    expect(kept).toEqual(kept.map((_, at) => at < 5));
+    expect(kept).toEqual(kept.map((_, at) => at < 14));
     expect(leader.connections.closed.replaced).toBe(0);
+  });
+
+  it("goes on keeping a connection when new callers crowd the port", async () => {
+    const { leader, send } = await serve(8);
+    const pooled = send(appendOf("a"));
+    await pooled.answered();
+    for (let i = 0; i < 7; i++) send("");
+    await until(() => leader.connections.count === 8);
+
+    pooled.socket.write(appendOf("b"));
+    await pooled.answered(2);
+
+    expect(pooled.received.match(/connection: keep-alive/gi)).toHaveLength(2);
   });
 
   it("refuses none of 200 small appends at once", async () => {

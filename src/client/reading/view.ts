@@ -26,7 +26,6 @@ import {
   CONSISTENCIES,
   type From,
   READ_OPTIONS,
-  type ReadOptions,
   type TailOptions,
   timeOf,
 } from "./read-options.ts";
@@ -48,12 +47,15 @@ export interface GetOptions extends CallOptions {
 
 export interface ChangeOptions extends CallOptions, ConditionOptions, DelayOptions {}
 
-export interface ScanOptions extends CallOptions, Pick<ReadOptions, "key" | "onUndecodable"> {
+/** The options that a scan passes on to its tail. */
+type PassedOn = "key" | "onUndecodable" | "consistency" | "session" | "maxBytes" | "onSkipped";
+
+export interface ScanOptions extends CallOptions, Pick<TailOptions, PassedOn> {
   /** Selects the keys that begin with this prefix. The default is the view's prefix. */
   readonly prefix?: string | undefined;
 }
 
-export interface WatchOptions extends ScanOptions {
+export interface WatchOptions extends ScanOptions, Pick<TailOptions, "to" | "onTrimmed"> {
   /**
    * The offset or the time of the first change to yield. By default, `watch` begins at the offset
    * `view.position`, which is where the last call of `entries` ended.
@@ -74,10 +76,7 @@ const CHANGE_OPTIONS: Names<ChangeOptions> = {
 /** The name that warnings use for the appends of a view. */
 export const CHANGE_CALL = "put() or del()";
 
-/** A scan passes these options on to its tail, so they work although `ScanOptions` lacks them. */
-type PassedOn = Pick<TailOptions, "consistency" | "session" | "maxBytes" | "onSkipped">;
-
-const SCAN_OPTIONS: Names<ScanOptions & PassedOn> = {
+const SCAN_OPTIONS: Names<ScanOptions> = {
   prefix: true,
   key: true,
   onUndecodable: true,
@@ -88,7 +87,7 @@ const SCAN_OPTIONS: Names<ScanOptions & PassedOn> = {
   onSkipped: true,
 };
 
-const WATCH_OPTIONS: Names<WatchOptions & PassedOn & Pick<TailOptions, "to" | "onTrimmed">> = {
+const WATCH_OPTIONS: Names<WatchOptions> = {
   from: "opaque",
   ...SCAN_OPTIONS,
   to: "opaque",

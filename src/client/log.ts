@@ -1,6 +1,8 @@
 import { LogError } from "../common/errors.ts";
 import { idIfNamed } from "../common/log-id.ts";
+import type { LogSettings } from "../common/log-settings.ts";
 import { type Admin, createAdmin } from "./admin/admin.ts";
+import { localSettings } from "./admin/settings.ts";
 import { checkProducerOptions } from "./producer/append-arguments.ts";
 import { PRODUCER_OPTIONS, type ProducerOptions } from "./producer/append-buffer.ts";
 import {
@@ -119,6 +121,11 @@ export class LogHandle implements BalsaLog {
     this.#writers = writers;
     this.#reader = new RecordReader(context);
     this.admin = createAdmin(context);
+  }
+
+  /** Lets a command read the settings without a leader. They may lack the newest change. */
+  static localSettings(log: Log, options: CallOptions): Promise<LogSettings> {
+    return #context in log ? localSettings(log.#context, options) : log.admin.settings(options);
   }
 
   get name(): string {

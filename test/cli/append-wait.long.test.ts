@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
+import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
 
 const WAITS = "waiting for the cluster: ";
@@ -73,4 +74,22 @@ describe("balsa append --wait", () => {
     expect(await read("last")).toBe("a\nb\n");
     expect(await append("--log", "missing").finished).toMatchObject({ code: 3 });
   });
+});
+
+describe("balsa append without a leader", () => {
+  it("reads its input without a long wait for the settings", async () => {
+    await using cluster = await ProcessCluster.start();
+    const env = { BALSA_ENDPOINTS: cluster.endpoints.join() };
+    expect(await balsa(["log", "create", "named"], { env })).toMatchObject({ code: 0 });
+    await Promise.all(cluster.nodeIds.slice(1).map((nodeId) => cluster.kill(nodeId)));
+
+    const appends = ["default", "named"].map((log) => {
+      const running = new RunningBalsa(["append", "--log", log, "--timeout", "1h"], { env });
+      onTestFinished(() => void running.child.kill("SIGKILL"));
+      running.child.stdin?.end();
+      return running.finished;
+    });
+
+    expect(await Promise.all(appends)).toMatchObject([{ code: 0 }, { code: 0 }]);
+  }, 45_000);
 });

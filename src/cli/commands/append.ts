@@ -229,7 +229,9 @@ const PROGRESS_INTERVAL_MS = 250;
  * signal first and closes the pipe then, and the lines in the pipe exist nowhere else.
  */
 const LAST_LINES_MS = 2_000;
-/** The share of `--timeout` for which an append waits for the settings, since it can do without. */
+/** An append waits at most this long for the settings, since it can do without. */
+const SETTINGS_TIMEOUT_MS = 2_000;
+/** A short `--timeout` shortens that wait to this share of itself. */
 const SETTINGS_TIME_SHARE = 0.2;
 
 /** Connects an import to the input, output and signals of the process. */
@@ -332,8 +334,11 @@ class AppendRun {
       args.expectNextOffset !== undefined || args.expectLastKeyOffset !== undefined;
     if (hasCondition) return undefined;
 
-    const timeoutMs = Math.ceil(SETTINGS_TIME_SHARE * args.timeout);
-    const settings = await log.admin.settings({ signal, timeoutMs }).catch(() => undefined);
+    const { LogHandle } = await import("../../client/log.ts");
+    const timeoutMs = Math.min(SETTINGS_TIMEOUT_MS, Math.ceil(SETTINGS_TIME_SHARE * args.timeout));
+    const settings = await LogHandle.localSettings(log, { signal, timeoutMs }).catch(
+      () => undefined,
+    );
     const limit = settings?.segmentRecords ?? undefined;
     return limit && Math.min(limit, BATCH_RECORDS);
   }

@@ -117,7 +117,9 @@ export async function callCluster<Name extends UnaryName>(
   const isChange = kind === "change";
   if (isChange) refuseDryRun(options);
   const isLocal =
-    name === "Status" || (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
+    name === "Status" ||
+    name === "GetSettings" ||
+    (request as Partial<OffsetsRequest>).consistency === "CONSISTENCY_LOCAL";
 
   using scope = openScope(context, options);
   const retries = callRetries(context, isChange ? "leader" : "member", options);

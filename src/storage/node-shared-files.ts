@@ -47,7 +47,8 @@ async function inodesOfOriginal(
     if ((await inodeAt(original)) !== inode) return undefined;
     return new Set(inodes.filter((one) => one !== undefined));
   }
-  return undefined;
+  // The owner runs on, but has closed the original.
+  return new Set();
 }
 
 async function ownPaths(directory: string): Promise<readonly string[]> {

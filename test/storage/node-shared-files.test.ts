@@ -1,7 +1,7 @@
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { adoptCopiedData } from "../../src/cli/supervisor/copied-data.ts";
 import type { LocalCluster } from "../../src/cli/supervisor/local-cluster.ts";
 import { isClaim } from "../../src/storage/disk/layout.ts";
@@ -40,6 +40,7 @@ beforeEach(async () => {
   fs.cpSync(original, copy, { recursive: true, filter: (path) => !isClaim(basename(path)) });
 });
 afterEach(async () => {
+  vi.restoreAllMocks();
   await release();
   fs.rmSync(root, { recursive: true });
 });
@@ -47,6 +48,16 @@ afterEach(async () => {
 function share(name: string, link: (target: string, path: string) => void): void {
   fs.rmSync(join(copy, name), { recursive: true });
   link(join(original, name), join(copy, name));
+}
+
+/** Hides the owner's descriptors, as Linux does if the owner is another user. */
+function hideDescriptors(): void {
+  const { readdir } = fs.promises;
+  vi.spyOn(fs.promises, "readdir").mockImplementation((path, options) =>
+    path === `/proc/${process.pid}/fd`
+      ? Promise.reject(new Error("EACCES"))
+      : readdir(path, options),
+  );
 }
 
 /** Locks and releases the copy, and returns "locked" or the refusal. */
@@ -58,9 +69,8 @@ function tryCopy(): Promise<string> {
 }
 
 describe.each([
-  ["can be seen", async () => {}],
-  // The owner still runs, but no descriptor leads to the original, as on systems without `/proc`.
-  ["cannot be seen", () => release()],
+  ["can be seen", () => {}],
+  ["cannot be seen", hideDescriptors],
 ])("The copy of a locked directory that %s", (_, prepare) => {
   beforeEach(prepare);
 
@@ -98,6 +108,13 @@ describe("The copy of a locked directory", () => {
   it.runIf(process.platform === "linux")("is locked if it links to its own folder", async () => {
     fs.renameSync(join(copy, "log"), join(root, "disk"));
     fs.symlinkSync("../disk", join(copy, "log"));
+
+    expect(await tryCopy()).toBe("locked");
+  });
+
+  it.runIf(process.platform === "linux")("is locked once the owner has closed it", async () => {
+    fs.linkSync(join(copy, SEGMENT), join(root, "older-backup"));
+    await release();
 
     expect(await tryCopy()).toBe("locked");
   });

@@ -172,6 +172,20 @@ describe("a short run after others", () => {
     },
   );
 
+  it.each([
+    ["noise and zeros take turns", () => [randomBytes(16_000), zeros(48_000)]],
+    ["the same noise comes four times", () => Array<Uint8Array>(4).fill(randomBytes(16_000))],
+  ])("compresses a segment in which %s", async (_, piecesOf) => {
+    const mixed = () => Buffer.concat(Array.from({ length: 16 }, piecesOf).flat());
+    await fill({ settings: SMALL }, mixed);
+    const compress = vi.spyOn(SystemCompactionWorkers.prototype, "compress");
+
+    await appendOn(0, { config: DEFLATE });
+
+    const results = await Promise.all(compress.mock.results.map(({ value }) => value));
+    expect(new Set(results.map(({ kind }) => kind))).toEqual(new Set(["done"]));
+  });
+
   it.each([0, 2])("compresses the segments that %i runs have left plain", async (runs) => {
     await fill({ settings: SMALL }, zeros);
     for (let run = 0; run < runs; run++) await appendOn(0, {});

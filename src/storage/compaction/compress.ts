@@ -50,10 +50,11 @@ export type CompressionResult =
 
 /** The number of bytes that are read or compared at once. */
 const PIECE_BYTES = 1 << 20;
-/** A sample is a sixteenth of a file, taken from this many places. */
-const SAMPLE_PLACES = 16;
-const MIN_BYTES_PER_PLACE = 1 << 8;
-const MAX_BYTES_PER_PLACE = 1 << 14;
+/** A sample has one piece for each block of a file, up to this many. */
+const MAX_SAMPLE_PIECES = 64;
+const SAMPLE_PIECE_BYTES = 1 << 12;
+/** Its multiples fall evenly between whole numbers, and follow no rhythm that records could have. */
+const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
 /** Compresses a file. Compressing an already compressed file again repairs a corrupt head. */
 export async function compressFile(
@@ -71,7 +72,9 @@ export async function compressFile(
     if (room < (await file.size())) return { kind: "noRoom" };
     const plain = await readFooterOf(file);
     if (plain === undefined) return { kind: "corrupt" };
-    if (task.samplesFirst === true && !(await mayShrink(plain))) return { kind: "unpromising" };
+    if (task.samplesFirst === true && !(await mayShrink(plain, task.blockBytes))) {
+      return { kind: "unpromising" };
+    }
 
     await removeDeflated(fileSystem, path);
     const result = await write(fileSystem, plain, task.blockBytes, limiter);
@@ -93,16 +96,23 @@ interface PlainFile {
   readonly sha256: Uint8Array;
 }
 
-/** A sample shrinks less than its file, so it needs to save only a tenth. */
-async function mayShrink({ file, coveredBytes }: PlainFile): Promise<boolean> {
-  const step = Math.ceil(coveredBytes / SAMPLE_PLACES);
-  const length = Math.min(Math.max(Math.ceil(step / 16), MIN_BYTES_PER_PLACE), MAX_BYTES_PER_PLACE);
+/** Tries one whole block, which shows repeated values, and then pieces from all over the file. */
+async function mayShrink({ file, coveredBytes }: PlainFile, blockBytes: number): Promise<boolean> {
+  const blocks = Math.ceil(coveredBytes / blockBytes);
+  if (shrinks(await readPiece(file, Math.floor(blocks / 2) * blockBytes, blockBytes))) return true;
 
+  const count = Math.min(blocks, MAX_SAMPLE_PIECES);
   const pieces: Uint8Array[] = [];
-  for (let at = 0; at < coveredBytes; at += step) pieces.push(await readPiece(file, at, length));
+  for (let n = 0; n < count; n++) {
+    const share = (n + ((n * GOLDEN_RATIO) % 1)) / count;
+    pieces.push(await readPiece(file, Math.floor(share * coveredBytes), SAMPLE_PIECE_BYTES));
+  }
+  return shrinks(Buffer.concat(pieces));
+}
 
-  const sample = Buffer.concat(pieces);
-  return deflateBlock(sample).storedBytes <= sample.length - sample.length / 10;
+/** A sample may shrink much less than its file, so it needs to save only a twentieth. */
+function shrinks(sample: Uint8Array): boolean {
+  return deflateBlock(sample).storedBytes < sample.length - sample.length / 20;
 }
 
 async function write(

@@ -1,8 +1,8 @@
 import { fstatSync, mkdirSync, mkdtempSync, renameSync, rmSync } from "node:fs";
-import { readdir } from "node:fs/promises";
+import fs, { readdir } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { HeldFolder } from "../../src/storage/node-held-folder.ts";
 
 let root: string;
@@ -16,6 +16,7 @@ beforeEach(async () => {
   folder = await HeldFolder.open(path);
 });
 afterEach(async () => {
+  vi.restoreAllMocks();
   await folder.close();
   rmSync(root, { recursive: true });
 });
@@ -37,6 +38,15 @@ describe("A held folder", () => {
 
     expect(names).toEqual(["log"]);
     expect(() => fstatSync(descriptor)).toThrow("EBADF");
+  });
+
+  it("is reached by its own path if nothing in /proc may be opened, as under Deno", async () => {
+    await folder.close();
+    vi.spyOn(fs, "open").mockRejectedValue(new Error("Requires all access"));
+
+    folder = await HeldFolder.open(path);
+
+    expect(await folder.reach(path, (at) => Promise.resolve(at))).toBe(path);
   });
 
   it("is reached by a thread that cannot use its descriptor", async () => {

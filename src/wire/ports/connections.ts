@@ -47,8 +47,8 @@ export interface Connection {
 const HANDSHAKES_MS = 100;
 /** Connections wait for their handshakes only if these can begin within about so many periods. */
 const WAITING_PERIODS = 20;
-/** A port is crowded above this share. It is high, because new callers then reconnect each time. */
-const CROWDED = 7 / 8;
+/** A burst of new callers needs spare places. But callers in them must reconnect for each request. */
+const MAX_SPARE_PLACES = 200;
 
 /**
  * The connections of one port, within their limits. When the port is full, a new connection
@@ -108,10 +108,12 @@ export class Connections {
     return this.#maxHandshakes !== undefined;
   }
 
-  /** Whether the port, or the share of this address, is nearly full. */
+  /** Whether the port, or the share of this address, has only its spare places left. */
   isCrowded(address: string): boolean {
     const { connections, perAddress } = this.#limits;
-    return Math.max(this.#open.size / connections, this.#countOf(address) / perAddress) > CROWDED;
+    return (
+      this.#open.size > keptPlaces(connections) || this.#countOf(address) > keptPlaces(perAddress)
+    );
   }
 
   /**
@@ -270,4 +272,8 @@ export class Connections {
     if (left > 0) this.#perAddress.set(address, left);
     else this.#perAddress.delete(address);
   }
+}
+
+function keptPlaces(limit: number): number {
+  return limit - Math.min(limit / 2, MAX_SPARE_PLACES);
 }

@@ -218,18 +218,21 @@ describe("The HTTP port", () => {
     expect(callers.flatMap(({ statuses }) => statuses)).toEqual(Array(5).fill(200));
   });
 
-  it("keeps seven eighths of its connections, and announces the end of the others", async () => {
-    const { leader, send } = await serve(16);
+  it.each([
+    [16, 8],
+    [420, 220],
+  ])("of %i connections keeps %i, and announces the end of others", async (limit, count) => {
+    const { leader, send } = await serve(limit);
 
     const kept: boolean[] = [];
-    for (let i = 0; i < 20; i++) {
+    for (let i = 0; i < count + 10; i++) {
       const caller = send(appendOf("a"));
       await caller.answered();
       kept.push(/connection: keep-alive/i.test(caller.received));
       if (!kept[i]) await caller.ended();
     }
 
-    expect(kept).toEqual(kept.map((_, at) => at < 14));
+    expect(kept).toEqual(kept.map((_, at) => at < count));
     expect(leader.connections.closed.replaced).toBe(0);
   });
 

@@ -47,7 +47,7 @@ async function inodesOfOriginal(
     if ((await inodeAt(original)) !== inode) return undefined;
     return new Set(inodes.filter((one) => one !== undefined));
   }
-  // The owner runs on, but has closed the original.
+  // The owner has closed the original, or is older than 0.9.0 and never held it.
   return new Set();
 }
 

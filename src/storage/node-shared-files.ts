@@ -38,17 +38,21 @@ async function inodesOfOriginal(
   pid: number,
   inode: string,
 ): Promise<ReadonlySet<string | undefined> | undefined> {
+  const open = new Set<string | undefined>();
   for (const descriptor of await fs.readdir(`/proc/${pid}/fd`)) {
     const original = `/proc/${pid}/fd/${descriptor}`;
-    if ((await inodeAt(original)) !== inode) continue;
+    const held = await inodeAt(original);
+    if (held !== undefined) open.add(held);
+    if (held !== inode) continue;
 
     const inodes = await Promise.all((await ownPaths(original)).map(inodeAt));
     // An owner that has closed the directory meanwhile has left an incomplete list.
     if ((await inodeAt(original)) !== inode) return undefined;
     return new Set(inodes.filter((one) => one !== undefined));
   }
-  // The owner has closed the original, or is older than 0.9.0 and never held it.
-  return new Set();
+
+  // The owner has closed the original, or is older than 0.9.0 and holds only files in it.
+  return open;
 }
 
 async function ownPaths(directory: string): Promise<readonly string[]> {

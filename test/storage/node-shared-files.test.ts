@@ -112,6 +112,14 @@ describe("The copy of a locked directory", () => {
     expect(await tryCopy()).toBe("locked");
   });
 
+  it("is refused if the owner holds only a shared file, as 0.8.0 does", async () => {
+    share(SEGMENT, fs.linkSync);
+    await release();
+    await using _segment = await fs.promises.open(join(original, SEGMENT));
+
+    expect(await tryCopy()).toContain("may be shared with the original");
+  });
+
   it.runIf(process.platform === "linux")("is locked once the owner has closed it", async () => {
     fs.linkSync(join(copy, SEGMENT), join(root, "older-backup"));
     await release();

@@ -24,6 +24,8 @@ class OnTerminal implements AsyncDisposable {
     const command = [setUp, "exec", process.execPath, BALSA, ...words].join(" ");
     this.#script = spawn("script", ["-qefc", command, "/dev/null"], { cwd, stdio: "pipe" });
     this.#script.stdout?.on("data", (chunk: Buffer) => (this.shown += chunk.toString()));
+    // A fast command may end before a key is pressed.
+    this.#script.stdin?.on("error", () => undefined);
     this.ended = once(this.#script, "close");
   }
 

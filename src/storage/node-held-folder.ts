@@ -114,7 +114,14 @@ async function linkTo(descriptor: number, inode: string): Promise<string | undef
   const { permission } = process as Partial<NodeJS.Process>;
   if (permission?.has("fs.write", `${link}/`) === false) return undefined;
 
-  return (await leadsTo(`${link}/`, inode).catch(() => false)) ? link : undefined;
+  try {
+    // Some versions of Deno let a program look at this path, but not open it.
+    const opened = await fs.open(`${link}/`, "r");
+    await opened.close();
+    return (await leadsTo(`${link}/`, inode)) ? link : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 async function leadsTo(path: string, inode: string): Promise<boolean> {

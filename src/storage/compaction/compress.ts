@@ -53,7 +53,7 @@ const PIECE_BYTES = 1 << 20;
 /** A sample has one piece for each block of a file, up to this many. */
 const MAX_SAMPLE_PIECES = 64;
 const SAMPLE_PIECE_BYTES = 1 << 12;
-/** Its multiples fall evenly between whole numbers, and follow no rhythm that records could have. */
+/** Its multiples fall evenly between whole numbers, and follow no rhythm of the records. */
 const GOLDEN_RATIO = (1 + Math.sqrt(5)) / 2;
 
 /** Compresses a file. Compressing an already compressed file again repairs a corrupt head. */

@@ -47,7 +47,7 @@ export interface Connection {
 const HANDSHAKES_MS = 100;
 /** Connections wait for their handshakes only if these can begin within about so many periods. */
 const WAITING_PERIODS = 20;
-/** A burst of new callers needs spare places. But callers in them must reconnect for each request. */
+/** A burst of new callers needs spare places. But a caller in one reconnects for each request. */
 const MAX_SPARE_PLACES = 200;
 
 /**

@@ -92,7 +92,9 @@ export class SystemCompactionWorkers implements CompactionWorkers {
     if (this.#all.size >= this.#threads) return undefined;
     // Flags can only be inherited or replaced as a whole, and the thread may need a loader's.
     const flags = breaksAtStart() ? { execArgv: [...WITHOUT_DEBUGGER] } : {};
-    const worker = new Worker(IMPORT_ENTRY, { eval: true, workerData: this.#data, ...flags });
+    // Deno loses a message that arrives while a thread still waits for `import()`.
+    const entry = "Deno" in globalThis ? ENTRY : IMPORT_ENTRY;
+    const worker = new Worker(entry, { eval: entry !== ENTRY, workerData: this.#data, ...flags });
     // An idle thread does not keep the process running.
     worker.unref();
     this.#all.add(worker);

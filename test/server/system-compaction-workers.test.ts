@@ -94,6 +94,17 @@ describe("compaction on worker threads", () => {
     expect(String(printed)).toContain(`cannot open ${data}/missing`);
   });
 
+  it("starts its threads from a file under Deno, which would lose the first task", () => {
+    const program = `const threads = require("node:worker_threads");
+      threads.Worker = class { constructor(entry) { console.log(String(entry)); process.exit(); } };
+      globalThis.Deno = {};
+      import("${BUILT.href}").then((built) => new built.SystemCompactionWorkers(1).compress({}));`;
+
+    const printed = execFileSync(process.execPath, ["--eval", program]);
+
+    expect(String(printed)).toBe(`${new URL("system-compaction-worker.js", BUILT).href}\n`);
+  });
+
   it("also compresses on the threads, several files at once", async () => {
     const names = ["a", "b", "c"];
     for (const name of names) await open(name);

@@ -165,7 +165,8 @@ async function followersOf({ page }: Student): Promise<string[]> {
 
 /** The first line of the page begins with the leader of the highest term. */
 async function killNewLeader(student: Student): Promise<string> {
-  const node = (await student.page.locator("header.top p").innerText()).slice(0, 2);
+  const firstLine = await student.page.locator("header.top").getByRole("status").innerText();
+  const node = firstLine.slice(0, 2);
   await student.click(`Kill: ${node}`);
   return node;
 }

@@ -30,12 +30,12 @@ class Node implements AsyncDisposable {
     return node;
   }
 
-  async start(event: string): Promise<void> {
+  async start(...events: readonly string[]): Promise<void> {
     const listen = ["--listen-client", "127.0.0.1:0", "--listen-http", "127.0.0.1:0"];
     const words = ["start", "--data-dir", "d", "--segment-bytes", "256", ...listen];
     const running = new RunningBalsa(words, { cwd: this.directory });
     this.#running = running;
-    await running.says(`"event":"${event}"`);
+    for (const event of events) await running.says(`"event":"${event}"`);
     await running.says("serves metrics at");
     this.#endpoint = /serves clients at ([0-9.:]+)/.exec(running.output)?.[1] ?? "";
     this.#http = /serves metrics at (http:\/\/[0-9.:]+)/.exec(running.output)?.[1] ?? "";
@@ -125,7 +125,8 @@ describe("a single node with a corrupt record", { timeout: 120_000 }, () => {
     await node.run("append", "record-5");
     await node.stop();
     node.corrupt("record-5");
-    await node.start("entry.unrepaired");
+    // Only the other log can get a leader that is ready.
+    await node.start("entry.unrepaired", "leader.ready");
     expect(await node.run("backup", "create", "store")).toEqual(ends(8, "default: NOT COPIED"));
     expect(await node.run("backup", "verify", "store")).toEqual(ends(8, "lacks the log default"));
     const restore = ["restore", "store", "--data-dir", "new", "--nodes", "n1"];

@@ -38,7 +38,9 @@ async function hashOf(faults, seed) {
     skip: [],
   };
   const { lines, violations } = traceFileOf(await runSimulation(options));
-  const hash = createHash("sha256").update(lines.join("\n")).digest("hex").slice(0, 16);
+  // The frames of an error's stack name files and lines, which a move of code changes.
+  const text = lines.join("\n").replaceAll(/\\n {4}at [^"]*/g, "");
+  const hash = createHash("sha256").update(text).digest("hex").slice(0, 16);
   return `${faults} ${seed}: ${hash} ${lines.length} events, ${violations.length} violations`;
 }
 

@@ -12,7 +12,7 @@ export const KEEP_ALIVE_MS = 620_000;
 /** How many requests may wait behind the one that is being served (pipelining). */
 const MAX_PIPELINED = 32;
 
-const SIGNS_OF_A_LIBRARY = ["connection", "accept-encoding", "x-forwarded-for"];
+const SIGNS_OF_A_LIBRARY = ["accept-encoding", "x-forwarded-for"];
 /** These libraries may send none of those headers. Any other `User-Agent` may be a script's own. */
 const LIBRARY_AGENTS = /^(?:curl|Go-http-client|Java-http-client)\//;
 
@@ -25,6 +25,7 @@ export class PersistentConnection {
   #answered = 0;
   #pipelined = 0;
   #isKept = false;
+  #mayBeScript = false;
 
   constructor(connections: Connections, connection: Connection, tls?: TlsCredentials) {
     this.#connections = connections;
@@ -40,8 +41,18 @@ export class PersistentConnection {
     return this.#answered === 0;
   }
 
+  /**
+   * Whether the end of the caller's half means that it has given up a request for records. A script
+   * may end its half and still wait for the answer, but a library or a proxy does not.
+   */
+  get endsWithCaller(): boolean {
+    return this.#isKept && !this.#mayBeScript;
+  }
+
   /** Calls `serve` when all earlier requests are answered, so that appends keep their order. */
   inTurn(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
+    // A script that sends several requests at once has to ask for a kept connection.
+    this.#mayBeScript ||= response.socket === null || mayBeOfScript(request);
     if (response.socket !== null) return this.#begin(request, response, serve);
 
     // This answer is behind the last one, so it is never sent. But Node.js stops reading from a
@@ -67,7 +78,9 @@ export class PersistentConnection {
   #begin(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
     // The connection is ending, so this request would never get its answer.
     if (!request.socket.writable) return;
-    if (mayAwaitClose(request) || this.#mayBeCut()) closeAfter(response);
+    // A script may take the end of the connection for the end of the answer.
+    if (request.httpVersion === "1.0" || mayBeOfScript(request)) closeAfter(response);
+    if (this.#mayBeCut()) closeAfter(response);
 
     // Unless the request is kept, its client has a fixed time to take the answer.
     this.#connections.idleFor(this.connection, FIRST_CALL_TIMEOUT_MS);
@@ -94,11 +107,11 @@ export class PersistentConnection {
 }
 
 /**
- * Whether the caller may take the end of the connection for the end of the answer. Scripts on a
- * plain socket do, and they lack the headers that libraries and proxies send.
+ * Whether a request may come from a script on a plain socket. Such a script lacks the headers that
+ * libraries and proxies send, except for `Connection: close`.
  */
-function mayAwaitClose({ headers, httpVersion }: IncomingMessage): boolean {
-  if (httpVersion === "1.0") return true;
+function mayBeOfScript({ headers }: IncomingMessage): boolean {
+  if ((headers.connection?.toLowerCase() ?? "close") !== "close") return false;
   if (LIBRARY_AGENTS.test(headers["user-agent"] ?? "")) return false;
   return !SIGNS_OF_A_LIBRARY.some((name) => name in headers);
 }

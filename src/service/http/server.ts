@@ -101,6 +101,9 @@ export async function startHttp(
 
   const emit = (connection: PersistentConnection, socket: Socket) => {
     connectionOf.set(socket, connection);
+    socket.once("end", () => {
+      if (connection.endsWithCaller) socket.destroySoon();
+    });
     server.emit("connection", socket);
   };
   const timeoutMs = FIRST_CALL_TIMEOUT_MS;

@@ -122,8 +122,9 @@ describe("A connection of the HTTP port", () => {
 
   it.each([
     ["the metrics", "GET /metrics HTTP/1.0\r\n\r\n", /^HTTP\/1.1 200 /],
-    ["an append", appendOf("a"), /"records":1/],
-    ["a read", `GET /records HTTP/1.1\r\n${KEPT}\r\n`, /\r\n0\r\n\r\n$/],
+    ["an append", appendOf("a").replace("keep-alive", "close"), /"records":1/],
+    ["two appends", appendOf("a") + appendOf("b"), /"records":1.*"records":1/s],
+    ["a read", "GET /records HTTP/1.1\r\nhost: localhost\r\n\r\n", /\r\n0\r\n\r\n$/],
   ])("answers a caller that ends its half after it asks for %s", async (_, text, answer) => {
     const { node, send } = await serve();
     // A scrape takes several turns, as on a node with many logs.
@@ -157,7 +158,7 @@ describe("A connection of the HTTP port", () => {
     const caller = send(PROBE.replace("/livez", "/records?key=rare"));
     await until(() => caller.received.endsWith("0\r\n\r\n"));
 
-    caller.socket.end(appendOf("a"));
+    caller.socket.end(appendOf("a").replace("keep-alive", "close"));
     await caller.ended();
 
     expect(caller.statuses).toEqual([200, 200]);

@@ -47,7 +47,7 @@ export async function serve(connections = 3200) {
       .frames.filter(({ header }) => header.type === "data")
       .flatMap(frameRecords)
       .map(({ value }) => Buffer.from(value).toString());
-  const send = (text: string) => new RawCaller(portOf(leader.address), text);
+  const send = (text: string, to = leader) => new RawCaller(portOf(to.address), text);
   return { leader, follower, node: cluster.node("n1"), post, scheduler, send, stored };
 }
 

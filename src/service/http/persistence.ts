@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Connection, Connections } from "../../wire/ports/connections.ts";
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
+import { RELAYED } from "./relay.ts";
 
 /**
  * How long a connection may be idle. nginx and the balancers of clouds keep one for up to ten
@@ -22,6 +23,7 @@ export class PersistentConnection {
   readonly #connections: Connections;
   readonly #tls: TlsCredentials | undefined;
   readonly #handshakeOptions: TlsCredentials["options"] | undefined;
+  readonly #handshakeAuthority: string | undefined;
   #answered = 0;
   #pipelined = 0;
   #isKept = false;
@@ -31,6 +33,7 @@ export class PersistentConnection {
     this.#connections = connections;
     this.#tls = tls;
     this.#handshakeOptions = tls?.options;
+    this.#handshakeAuthority = authorityOf(tls);
     this.connection = connection;
     connection.socket.setNoDelay(true);
     // A full port must replace an idle connection before a new one, which has had no time to speak.
@@ -80,7 +83,7 @@ export class PersistentConnection {
     if (!request.socket.writable) return;
     // A script may take the end of the connection for the end of the answer.
     if (request.httpVersion === "1.0" || mayBeOfScript(request)) closeAfter(response);
-    if (this.#mayBeCut()) closeAfter(response);
+    if (this.#mayBeCut(request)) closeAfter(response);
 
     // Unless the request is kept, its client has a fixed time to take the answer.
     this.#connections.idleFor(this.connection, FIRST_CALL_TIMEOUT_MS);
@@ -95,13 +98,15 @@ export class PersistentConnection {
   }
 
   /**
-   * Whether the node may soon have to cut this connection without notice. A full port replaces idle
-   * connections, so a crowded one keeps no further ones. And the authority of replaced certificates
-   * may be the next thing to go.
+   * Whether this connection may soon be cut without notice. A full port replaces idle connections,
+   * so a crowded one keeps no further ones. A follower cuts its connection when the certificate
+   * that it saw here expires or is revoked. And an authority that this node has left may be the
+   * next thing to go. A renewal ends no other connection, or all would need a handshake at once.
    */
-  #mayBeCut(): boolean {
-    const hasOldCertificates = this.#handshakeOptions !== this.#tls?.options;
-    if (hasOldCertificates) return true;
+  #mayBeCut({ headers }: IncomingMessage): boolean {
+    if (this.#handshakeOptions !== this.#tls?.options) {
+      if (RELAYED in headers || this.#handshakeAuthority !== authorityOf(this.#tls)) return true;
+    }
     return this.isNew && this.#connections.isCrowded(this.connection.address);
   }
 }
@@ -114,6 +119,11 @@ function mayBeOfScript({ headers }: IncomingMessage): boolean {
   if ((headers.connection?.toLowerCase() ?? "close") !== "close") return false;
   if (LIBRARY_AGENTS.test(headers["user-agent"] ?? "")) return false;
   return !SIGNS_OF_A_LIBRARY.some((name) => name in headers);
+}
+
+/** Identifies the authority that has signed this node's certificate. */
+function authorityOf(tls: TlsCredentials | undefined): string | undefined {
+  return (tls?.issuers?.intermediates[0] ?? tls?.issuers?.root)?.fingerprint256;
 }
 
 /** Announces that the connection ends with this response. No later request on it is served. */

@@ -1,6 +1,6 @@
 import { promises as dns } from "node:dns";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
+import { appendFileSync, copyFileSync, readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { Agent, request } from "node:https";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -29,14 +29,17 @@ async function startPair(
   const leadTo = (address: string) =>
     vi.spyOn(dns, "lookup").mockResolvedValue([{ address, family: 4 }] as never);
   leadTo(nameLeadsTo);
-  using authority = await TestAuthority.create();
+  const authority = await TestAuthority.create();
+  onTestFinished(() => authority[Symbol.dispose]());
   const ca = readFileSync(authority.ca);
   const cluster = await startFakeCluster(2);
   onTestFinished(async () => await cluster[Symbol.asyncDispose]());
   cluster.node("n1")[named].set("n1", `localhost:${portOf(cluster.addressOf("n1"))}`);
   const scheduler = new ManualScheduler();
+  const credentials: TlsCredentials[] = [];
   const open = async (at: number, owner: string) => {
     const tls = await TlsCredentials.load(await authority.files(`balsa:node:${owner}`, { hosts }));
+    credentials.push(tls);
     const http = await startHttp((cluster.services[at] as Service).log, "127.0.0.1:0", {
       tls,
       scheduler,
@@ -53,7 +56,8 @@ async function startPair(
         .on("error", reject)
         .end('{"a":1}\n');
     });
-  return { leader, follower, post, scheduler, connections: first.connections };
+  const { connections } = first;
+  return { authority, cluster, connections, credentials, leader, follower, post, scheduler };
 }
 
 const AS_SHIPPER = "/records?format=objects";
@@ -68,27 +72,72 @@ describe("An HTTPS port", () => {
     const [answers] = await Promise.all([Promise.all(posts), arrived]);
     expect(answers.map(({ statusCode }) => statusCode)).toEqual(answers.map(() => 200));
   });
+});
 
-  it("announces the end of a connection that is older than its certificate", async () => {
-    using authority = await TestAuthority.create();
-    const tls = await authority.load("balsa:node:n1");
-    await using cluster = await startFakeCluster(1);
+describe("A kept HTTPS connection", () => {
+  /** Starts a node that trusts two authorities. The first one has signed its certificate. */
+  async function startNode() {
+    const [first, second] = [await TestAuthority.create(), await TestAuthority.create()];
+    onTestFinished(() => [first, second].forEach((one) => one[Symbol.dispose]()));
+    const files = await first.files("balsa:node:n1");
+    appendFileSync(first.ca, readFileSync(second.ca));
+    const tls = await TlsCredentials.load(files);
+    const cluster = await startFakeCluster(1);
+    onTestFinished(async () => await cluster[Symbol.asyncDispose]());
     const http = await startHttp(cluster.services[0].log, "127.0.0.1:0", { tls });
     onTestFinished(() => http.close());
-    const agent = new Agent({ keepAlive: true, ca: readFileSync(authority.ca) });
+
+    const agent = new Agent({ keepAlive: true, ca: readFileSync(first.ca) });
     const probe = async () => {
       const sent = request(`https://${http.address}/livez`, { agent }).end();
       const [answer] = (await once(sent, "response")) as [IncomingMessage];
       await answer.toArray();
       return answer.headers.connection;
     };
+    const renewBy = async (authority: TestAuthority) => {
+      const { cert, key } = await authority.files("balsa:node:n1");
+      copyFileSync(cert, files.cert);
+      copyFileSync(key, files.key);
+      expect(await tls.refresh()).toBe(true);
+    };
     expect(await probe()).toBe("keep-alive");
+    return { first, probe, renewBy, second };
+  }
 
-    // The new certificate replaces the files of the old one.
-    await authority.files("balsa:node:n1");
-    await tls.refresh();
+  it("outlives a renewal, also if the node trusts a second authority", async () => {
+    const { first, probe, renewBy } = await startNode();
+
+    await renewBy(first);
+
+    expect(await probe()).toBe("keep-alive");
+  });
+
+  it("ends with notice when another authority has signed the node's certificate", async () => {
+    const { probe, renewBy, second } = await startNode();
+
+    await renewBy(second);
 
     expect([await probe(), await probe()]).toEqual(["close", "keep-alive"]);
+  });
+
+  it("of a follower is replaced, so that revoking the old certificate cuts no append", async () => {
+    const { authority, cluster, credentials, follower, post } = await startPair(["localhost"]);
+    const [ofLeader, ofFollower] = credentials;
+    const oldSerial = ofLeader.certificate.serialNumber;
+    await post(follower, AS_SHIPPER);
+    await authority.files("balsa:node:n1");
+    await ofLeader.refresh();
+    await post(follower, AS_SHIPPER);
+
+    const node = cluster.node("n1");
+    node.autoCommit = false;
+    const answer = post(follower, AS_SHIPPER);
+    await until(() => node.nextOffset === 3);
+    ofFollower.revoked = new Set([oldSerial]);
+    ofFollower.endInvalid();
+    node.commitAll();
+
+    expect((await answer).statusCode).toBe(200);
   });
 });
 

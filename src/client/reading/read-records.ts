@@ -38,6 +38,8 @@ const READ_CALL_OPTIONS: Names<ReadCallOptions> = {
 
 /** The wire has 32 bits for a count. No answer has this many records. */
 const MAX_RECORDS = 2 ** 31;
+/** How often compactions may move the end of a read. A slow read would otherwise never end. */
+const MAX_MOVES = 4;
 
 /** Performs the calls of `read` on one log. */
 export class RecordReader {
@@ -80,6 +82,7 @@ export class RecordReader {
     const records: LogRecord<V>[] = [];
     let position = offset;
     let end = Infinity;
+    let moves = 0;
     let recordBytes: number | undefined;
     while (records.length < count && position < end) {
       const maxRecords = Math.min(count - records.length, MAX_RECORDS);
@@ -99,6 +102,11 @@ export class RecordReader {
       position = answer.nextOffset;
       // The first answer fixes the end, so that a read does not chase a fast producer.
       end = Math.min(end, answer.highWatermark);
+      // A compaction past the end may have removed unread records of keys that have newer ones.
+      if (answer.compactedTo > end && moves < MAX_MOVES) {
+        end = answer.compactedTo;
+        moves++;
+      }
       if (records.length < count) recordBytes = recordBytesIn(answer.frames) ?? recordBytes;
     }
     return records;

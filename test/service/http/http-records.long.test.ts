@@ -820,6 +820,23 @@ describe("records over HTTP", () => {
     expect(head).toContain(`content-length: ${whole.length}\r\n`);
   });
 
+  it("end where they began to, although a compaction has passed that end", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    await post(url, "old");
+    const node = served.cluster.node("n1");
+    const readLog = node.read.bind(node);
+    vi.spyOn(node, "read").mockImplementationOnce(async (from, _, ...rest) => {
+      await post(url, "converted");
+      node.compactedTo = node.highWatermark;
+      return readLog(from, 1, ...rest);
+    });
+
+    const answer = await (await fetch(url)).text();
+
+    expect(answer.match(/"value":"\w+"/g)).toEqual(['"value":"old"']);
+  });
+
   it.each([
     ["CORRUPT", /^HTTP\/1.1 200 .*transfer-encoding: chunked.*"value":"a"[^\n]*\n\r\n$/s],
     ["OFFSET_TRIMMED", /^HTTP\/1.1 4.*"OFFSET_TRIMMED"/s],

@@ -83,6 +83,32 @@ describe("consecutive linearizable gets", () => {
     await expect(view.get("k", { timeoutMs: 5 })).rejects.toMatchObject({ code: "TIMEOUT" });
   });
 
+  it("stay with the leader although six of them are aborted", async () => {
+    for (let count = 0; count < 6; count++) {
+      const caller = new AbortController();
+      const aborted = view.get("k", { signal: caller.signal });
+      caller.abort();
+      await expect(aborted).rejects.toMatchObject({ code: "ABORTED" });
+      await view.get("k");
+    }
+
+    // The last aborted get may still await its answer.
+    while (!(await readersOf(() => view.get("k"))).includes("n1"));
+    expect(await readersOf(() => view.get("k"))).toContain("n1");
+  });
+
+  it("do not take the late answer to an aborted one", async () => {
+    await view.put("other", "w");
+    follower.copyLog(leader);
+    const caller = new AbortController();
+    const aborted = view.get("other", { signal: caller.signal });
+
+    caller.abort();
+    await expect(aborted).rejects.toMatchObject({ code: "ABORTED" });
+
+    for (let count = 0; count < 5; count++) expect(await view.get("k")).toBe("v");
+  });
+
   it("leave a node that has stopped leading", async () => {
     follower.lead(2);
     leader.follow("n2", 2);

@@ -83,9 +83,11 @@ export class StreamedCalls<N extends Name> {
     const { clock } = this.#context;
     if (this.#closed || this.#stream !== undefined) return;
     if (clock.nowMs() - this.#failedMs < PAUSE_MS) return;
-    this.#stream = new CallStream(this.#context, this.#name, address, (hasFailed) => {
+    // Without a check, each new stream to a silent node would cost a caller its request.
+    const isInDoubt = this.#failedMs > Number.NEGATIVE_INFINITY;
+    this.#stream = new CallStream(this.#context, this.#name, address, isInDoubt, (hasFailed) => {
       this.#stream = undefined;
-      if (hasFailed) this.#failedMs = clock.nowMs();
+      this.#failedMs = hasFailed ? clock.nowMs() : Number.NEGATIVE_INFINITY;
     });
   }
 }
@@ -103,10 +105,12 @@ class CallStream<N extends Name> {
   #cancelTimer: Cancel;
   #isOver = false;
 
+  /** @param isInDoubt if true, the node must answer a call before it gets a caller's request */
   constructor(
     context: ClientContext,
     name: N,
     address: string,
+    isInDoubt: boolean,
     onEnd: (hasFailed: boolean) => void,
   ) {
     this.#context = context;
@@ -114,7 +118,7 @@ class CallStream<N extends Name> {
     this.#scope = new Scope().follow(context.closing);
     this.#cancelTimer = this.#nextPeriod();
     this.#scope.signal.addEventListener("abort", () => this.end());
-    this.#connect(name, address).catch(() => this.end(true));
+    this.#connect(name, address, isInDoubt).catch(() => this.end(true));
   }
 
   get isFree(): boolean {
@@ -122,11 +126,12 @@ class CallStream<N extends Name> {
   }
 
   /**
-   * Sends a request. Resolves with undefined if the stream ends first. The signal ends the stream.
+   * Sends a request. Resolves with undefined if the stream ends or the signal aborts first. An
+   * abort says nothing about the node, so the stream goes on waiting, and its period decides.
    */
   async ask(request: RequestOf<N>, signal?: AbortSignal): Promise<ResponseOf<N> | undefined> {
     const waiting = (this.#waiting = deferred<ResponseOf<N> | undefined>());
-    const giveUp = (): void => this.end();
+    const giveUp = (): void => waiting.resolve(undefined);
     signal?.addEventListener("abort", giveUp);
     this.#isActive = true;
     this.#call?.write(request);
@@ -147,8 +152,10 @@ class CallStream<N extends Name> {
     this.#waiting?.resolve(undefined);
   }
 
-  async #connect(name: N, address: string): Promise<void> {
-    const channel = await this.#context.binding.channel(address, this.#scope.signal);
+  async #connect(name: N, address: string, isInDoubt: boolean): Promise<void> {
+    const { signal } = this.#scope;
+    const channel = await this.#context.binding.channel(address, signal);
+    if (isInDoubt) await channel.unary("Status", { cluster: false, brief: true }, signal);
     if (this.#isOver) return;
     const listener = {
       message: (answer: ResponseOf<Name>) => this.#receive(answer as ResponseOf<N>),

@@ -52,6 +52,11 @@ export class FollowerMonitor {
       return;
     }
 
+    // A node that steps down because of its link will hear of the next leader late or never.
+    if (log.recoveredReplica?.fitness.isLinkSaturated === true) {
+      this.#endCalls("NO_QUORUM", "has a slow link, and no contact with a leader");
+    }
+
     this.#hasLostLeader = true;
     this.#cancelLeaderless ??= scheduler.after(LEADERLESS_TIMEOUT_MS, () => {
       this.#cancelLeaderless = undefined;

@@ -71,6 +71,8 @@ export interface SettingsApi {
 export interface FitnessApi {
   /** Undefined unless a program builds its state from this log. */
   readonly state?: StateLag | undefined;
+  /** Whether this node has just found its network link saturated, and so tries to step down. */
+  readonly isLinkSaturated: boolean;
   /**
    * Notes that a client's request to this log needs to read the log `id`. While this node cannot
    * read that log, it should not lead this one.

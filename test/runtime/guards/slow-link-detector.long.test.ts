@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
 import { fromWireHandshake, toWireHandshake } from "../../../src/transport/call-codec.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 
@@ -48,6 +49,25 @@ describe("a leader behind a saturated link", () => {
     await work(cluster, 15_000, () => false);
     const back = (await cluster.leadingLog()).replica().transfer.request(slow.nodeId);
     await expect(cluster.result(back)).rejects.toThrow("has a slow link");
+  });
+
+  it("sends its tails to another node as soon as it steps down", async () => {
+    const cluster = await SmallCluster.started(1, {});
+    const { simulation } = cluster;
+    const slow = await cluster.leader();
+    const caller = new ClientProcess(simulation, simulation.fork());
+    const client = await cluster.result(caller.connect({ endpoints: [slow.nodeId] }));
+    const { calls } = cluster.host(slow.nodeId).service.logs.defaultContext;
+    void client.tail({ key: "rare" })[Symbol.asyncIterator]().next();
+    await cluster.until("the leader serves the tail", () => calls.isLeaderNeeded);
+
+    let hadTail: boolean | undefined;
+    slow.defaultLog.onChange(() => {
+      if (!slow.defaultLog.healthy) hadTail ??= calls.isLeaderNeeded;
+    });
+    await work(cluster, 15_000, (_, to) => to === slow.nodeId);
+
+    expect(hadTail).toBe(false);
   });
 
   it("stays if all links are narrow", async () => {

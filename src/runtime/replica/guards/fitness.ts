@@ -165,6 +165,11 @@ export class Fitness implements FitnessApi {
     return [...own, ...(this.state?.problems ?? [])];
   }
 
+  get isLinkSaturated(): boolean {
+    const { clock, validation } = this.#context;
+    return clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS;
+  }
+
   get #isDiskSlow(): boolean {
     return this.#context.clock.nowMs() < this.#slowUntilMs;
   }
@@ -253,7 +258,7 @@ export class Fitness implements FitnessApi {
    * work, because it needs timely answers.
    */
   #watchLink(): void {
-    const { budgets, clock, core, leader, validation } = this.#context;
+    const { budgets, core, leader, validation } = this.#context;
     const before = this.#statusAsLeader;
     this.#statusAsLeader = leader.role === "leader" ? core.status() : undefined;
     if (this.#statusAsLeader === undefined) return;
@@ -264,7 +269,7 @@ export class Fitness implements FitnessApi {
       validation.link.stalled();
     }
 
-    if (clock.nowMs() - validation.link.foundMs < STEP_DOWN_WITHIN_MS) {
+    if (this.isLinkSaturated) {
       core.post({ type: "linkSaturated", unheard: validation.link.unheard });
     }
   }

@@ -26,7 +26,8 @@ async function start() {
       const keys = keysFor(requests++);
       await put(keys);
       if (keys.length > 0) await orders.admin.triggerSnapshot();
-      return Read(...args);
+      // Without this hint, the client opens no stream, so each request comes here.
+      return { ...(await Read(...args)), fastestAt: undefined };
     };
   };
   return { beforeRead, cluster, orders, put, reader };

@@ -52,11 +52,7 @@ export class FollowerMonitor {
       return;
     }
 
-    // A node that steps down because of its link will hear of the next leader late or never.
-    if (log.recoveredReplica?.fitness.isLinkSaturated === true) {
-      this.#endCalls("NO_QUORUM", "has a slow link, and no contact with a leader");
-    }
-
+    this.#checkLink();
     this.#hasLostLeader = true;
     this.#cancelLeaderless ??= scheduler.after(LEADERLESS_TIMEOUT_MS, () => {
       this.#cancelLeaderless = undefined;
@@ -72,10 +68,20 @@ export class FollowerMonitor {
     this.#hasLostLeader = false;
     this.#cancelCheck = scheduler.after(LEADERLESS_TIMEOUT_MS, () => {
       this.#cancelCheck = undefined;
+      this.#checkLink();
       this.#check();
       if (calls.isLeaderNeeded) this.#checkLater();
       else this.#termOfLeaderLoss = undefined;
     });
+  }
+
+  /**
+   * A leader whose link is saturated hears of its successor late or never. It may even go on
+   * leading in its old term.
+   */
+  #checkLink(): void {
+    if (this.#context.log.recoveredReplica?.fitness.isLinkSaturated !== true) return;
+    this.#endCalls("NO_QUORUM", "has a slow link to the other nodes");
   }
 
   /** If this node does not keep up with its leader, ends the client calls that need a leader. */

@@ -111,6 +111,10 @@ export async function* tailMessages(
   // A reader of the newest records goes on past its end if a key has a newer record there.
   const end = (request.newestOnly === true ? undefined : request.toOffset) || Infinity;
   const search = searcher(replica.reader, selection, end, signal);
+  const read: typeof search =
+    history === undefined
+      ? search
+      : async (from, maxBytes) => (await history.read(from, maxBytes)) ?? search(from, maxBytes);
 
   let subscription: KeySubscription | undefined;
   try {
@@ -138,8 +142,8 @@ export async function* tailMessages(
       const turn = readers.beginRead(share);
       if (turn !== undefined) await turn;
       const maxBytes = readers.allowed(pageBytes);
-      let answer: ReadAnswer | undefined =
-        (history && (await history.read(from, maxBytes))) ?? (await search(from, maxBytes));
+      // A node that is too slow to serve this tail is also slow to finish its read.
+      let answer: ReadAnswer | undefined = await within(signal, read(from, maxBytes));
       share.holdRead(answer.run.byteLength);
       readers.endRead(share);
 

@@ -45,3 +45,13 @@ describe("a tail on a follower", () => {
     expect(endOfTail((node) => Object.assign(node, { lagMs: 500 }))).toBeUndefined();
   });
 });
+
+describe("a tail on a leader", () => {
+  it("ends if the node's link is saturated, although it has not stepped down", () => {
+    const lead = (isLinkSaturated: boolean) =>
+      endOfTail((node) => Object.assign(node, { leaderId: "n2", isLinkSaturated }));
+
+    expect(lead(true)).toContain("has a slow link");
+    expect(lead(false)).toBeUndefined();
+  });
+});

@@ -1,6 +1,7 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { deferred } from "../../src/common/promises.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
-import { slowDisk } from "../client/fault-rig.ts";
+import { cutOff, slowDisk } from "../client/fault-rig.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 
 const RECORDS = 30;
@@ -27,4 +28,21 @@ describe("a tail on a follower whose disk is slow, but does not hang", () => {
     expect(offsets).toHaveLength(RECORDS);
     expect(follower.node?.defaultLog.status().highWatermark).toBeLessThan(RECORDS);
   });
+});
+
+it("A tail leaves a node without a leader, although its read there never ends", async () => {
+  const cluster = await SmallCluster.started(1, {});
+  const { simulation } = cluster;
+  const follower = await cluster.follower();
+  const caller = new ClientProcess(simulation, simulation.fork());
+  const client = await cluster.result(caller.connect({ endpoints: [follower.nodeId] }));
+  const { reader } = follower.node.defaultLog.replica();
+  const read = vi.spyOn(reader, "read").mockReturnValue(deferred<never>().promise);
+  const first = client.tail()[Symbol.asyncIterator]().next();
+  await cluster.append("k", "v");
+  await cluster.until("the follower reads", () => read.mock.calls.length > 0);
+
+  cutOff(simulation, follower);
+
+  expect((await cluster.result(first)).value).toMatchObject({ offset: 0 });
 });

@@ -176,7 +176,7 @@ export class FakeNode implements NodeApi, LogApi {
       maintenance: this.maintenance,
       members: this.members,
       transfer: { request: (to) => this.transferLeadership(to) },
-      fitness: { needsSource: () => undefined },
+      fitness: { isLinkSaturated: this.isLinkSaturated, needsSource: () => undefined },
       fileServer: { read: (file, position) => this.readFile(file, position) },
       terms: () => this.terms(),
       newestBatches: () => [],
@@ -309,6 +309,7 @@ export class FakeNode implements NodeApi, LogApi {
   async requireDeletions(): Promise<void> {}
 
   periodIndex = LogIndex(0);
+  isLinkSaturated = false;
 
   async offsetAtTime(timestamp: number): Promise<Offset> {
     const committed = this.frames.slice(0, this.committed);

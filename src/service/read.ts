@@ -90,8 +90,8 @@ export async function readPage(
 
   const whole = frameBytes(answer);
   const cut = maxRecords ? firstRecords(whole, from, maxRecords) : undefined;
-  const frames = cut ?? whole;
-  const nextOffset = (cut ? undefined : answer.nextOffset) ?? offsetAfterFrames(frames);
+  const frames = cut?.frames ?? whole;
+  const nextOffset = (cut?.hasAll ? undefined : answer.nextOffset) ?? offsetAfterFrames(frames);
   if (request.rawFrames) {
     const [page = { frames: NO_FRAMES, nextOffset }] = framePages(frames, from, nextOffset);
     metrics.fetched(page.nextOffset - from, page.frames.length);

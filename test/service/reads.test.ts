@@ -84,7 +84,7 @@ describe("Read", () => {
 
     expect(await read(1)).toEqual(["1b", 2]);
     expect(await read(4)).toEqual(["1b 2c 3d 4e", 5]);
-    expect(await read(9)).toEqual([expect.stringContaining("1b 2c 3d 4e 5f"), 6]);
+    expect(await read(9)).toEqual(["1b 2c 3d 4e 5f", 6]);
   });
 
   it("returns at least one record, and more only within max_bytes", async () => {

@@ -152,17 +152,18 @@ export function selectOffset(bytes: Uint8Array, offset: Offset): Frame | undefin
 }
 
 /**
- * Returns frames with only the first `count` records from offset `from` on, or undefined if there
- * are fewer. The frames must be verified already.
+ * Returns frames with only the first `count` records from offset `from` on, and whether there are
+ * that many. The frames must be verified already.
  */
 export function firstRecords(
   bytes: Uint8Array,
   from: Offset,
   count: number,
-): Uint8Array | undefined {
+): { readonly frames: Uint8Array; readonly hasAll: boolean } {
   const view = viewOf(bytes);
   const parts: Uint8Array[] = [];
   let missing = count;
+  let skipped = 0;
   for (let at = 0; at < bytes.length && missing > 0; at += frameLengthAt(view, at)) {
     const frame = frameAt(bytes, view, at);
     const { baseOffset, recordCount } = frame.header;
@@ -171,9 +172,12 @@ export function firstRecords(
     if (taken <= 0) continue;
     parts.push(sliceOf(frame, skip, taken).bytes);
     missing -= taken;
+    skipped += skip;
   }
-  if (missing > 0) return undefined;
-  return parts.length === 1 ? parts[0] : Buffer.concat(parts);
+
+  const hasAll = missing === 0;
+  if (!hasAll && skipped === 0) return { frames: bytes, hasAll };
+  return { frames: parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts), hasAll };
 }
 
 function sliceOf(frame: Frame, skip: number, count: number): Frame {

@@ -13,7 +13,7 @@ const SIMULATED = [
   "test/client/{election-at-every-step,lasting-faults,group-races,group-source}.long.test.ts",
   "test/client/{busy-group,group-batches,key-history,new-leader,read-ranges,topics}.long.test.ts",
   "test/client/{giving-up,pipelined-conditions,queue,queue-*,quiet-*,retry-budget}.long.test.ts",
-  "test/client/{lost-link,overtaken-reads}.long.test.ts",
+  "test/client/{lost-link,overtaken-reads,pages}.long.test.ts",
   "test/embedding/{replicated-state,state-faults}.long.test.ts",
   "test/kafka/!(port).long.test.ts",
   "test/service/{key-tail,sleeping-tails,unconfirmed}.long.test.ts",

@@ -35,6 +35,15 @@ const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...
  */
 export function connect(
   options: ClientOptions | ClientOptions["endpoints"],
+  call?: CallOptions & Identity,
+): Promise<BalsaClient>;
+// A program may pass its own object, whose `tls` or `token` has another type.
+export function connect(
+  options: ClientOptions | ClientOptions["endpoints"],
+  call?: CallOptions,
+): Promise<BalsaClient>;
+export function connect(
+  options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
 ): Promise<BalsaClient> {
   return connectThrough((access) => new ClientConnections(access), options, call);

@@ -29,7 +29,12 @@ export type { BalsaClient, Client } from "./log-client.ts";
 export type { BalsaLogs, CreateLogOptions, LogInfo, LogOptions, Logs } from "./admin/logs.ts";
 export { type ClientOptions, connect } from "./client.ts";
 export type { DelayOptions } from "./producer/delays.ts";
-export type { GroupAppendOptions, GroupConsumer, GroupOptions } from "./groups/group.ts";
+export type {
+  BalsaGroup,
+  GroupAppendOptions,
+  GroupConsumer,
+  GroupOptions,
+} from "./groups/group.ts";
 export type { Job, JobFailure } from "./queues/job.ts";
 export { GiveUp, RetryLater } from "./queues/job-verdicts.ts";
 export type { AppendOptions, Producer } from "./producer/producer.ts";

@@ -14,13 +14,25 @@ import {
 } from "./connection/calls.ts";
 import type { LeaderInfo } from "./connection/endpoints.ts";
 import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
-import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
+import {
+  type BalsaGroup,
+  GROUP_OPTIONS,
+  type GroupConsumer,
+  type GroupOptions,
+  LogGroup,
+} from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
+import type { MockArgument } from "./mock-argument.ts";
 import type { AnyNames } from "./usage-warnings.ts";
 import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
-import { TAIL_OPTIONS, type TailOptions } from "./reading/read-options.ts";
+import {
+  TAIL_OPTIONS,
+  type TailOptions,
+  type WideTailOptions,
+  withPlainPositions,
+} from "./reading/read-options.ts";
 import { type ReadCallOptions, RecordReader } from "./reading/read-records.ts";
 import type { Codec, LogRecord } from "./record.ts";
 import { type Tail, TailIterator } from "./reading/tail.ts";
@@ -76,14 +88,25 @@ export interface BalsaLog extends Log {
   /**
    * Returns up to `count` records from `offset` on, and never waits for new ones. There are fewer
    * only at the end of the log. In a compacted log, they are the next records that are left.
+   * With `backward`, it returns the records before `offset`, newest first, and there are fewer only
+   * at the start of the log.
    * @param count default 1
-   * @throws LogError OFFSET_TRIMMED if the offset is before the start of the log
+   * @throws LogError OFFSET_TRIMMED if a forward read's offset is before the start of the log
    */
+  read<V = Uint8Array>(
+    offset: number | "start" | "end",
+    count?: number,
+    options?: ReadCallOptions<V>,
+  ): Promise<LogRecord<V>[]>;
+  read<V = Uint8Array>(offset: MockArgument, count: never): Promise<LogRecord<V>[]>;
   read<V = Uint8Array>(
     offset: number,
     count?: number,
     options?: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]>;
+  tail<V = Uint8Array>(options?: WideTailOptions<V>): Tail<V>;
+  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
+  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): BalsaGroup<V>;
   on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaLog;
 }
 
@@ -142,7 +165,7 @@ export class LogHandle implements BalsaLog {
     return this.#producer(options, "append()");
   }
 
-  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V> {
+  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): BalsaGroup<V> {
     options ??= {};
     refuseMisspeltSource(options);
     this.#check("group()", options, GROUP_OPTIONS);
@@ -159,7 +182,7 @@ export class LogHandle implements BalsaLog {
   }
 
   async read<V = Uint8Array>(
-    offset: number,
+    offset: number | "start" | "end",
     count?: number,
     options?: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]> {
@@ -168,8 +191,8 @@ export class LogHandle implements BalsaLog {
     return this.#reader.read(offset, count ?? 1, options ?? {});
   }
 
-  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V> {
-    options ??= {};
+  tail<V = Uint8Array>(given?: WideTailOptions<V>): Tail<V> {
+    const options = withPlainPositions(given ?? {});
     this.#check("tail()", options, TAIL_OPTIONS);
     if (lacksItsKey(options)) {
       this.#context.mistakes?.report("tail()", "empty key", () => WITHOUT_KEY);

@@ -326,6 +326,13 @@ export function addRecords<V>(
   }
 }
 
+/** Decodes the value in place, because copying each record would cost more than most codecs do. */
+export function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
+  const changed: { value: unknown } = record;
+  if (record.value !== null) changed.value = decode(record.value, codec, record.offset);
+  return changed as LogRecord<V>;
+}
+
 function advance(producer: ProducerStamp, by: number): ProducerStamp {
   return by === 0 ? producer : { ...producer, sequence: producer.sequence + by };
 }

@@ -1,5 +1,5 @@
 import { usageWarnings } from "../client/client-warnings.ts";
-import type { AppendInput } from "../client/record.ts";
+import type { Appendable } from "../client/record.ts";
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { allowManyListeners } from "../common/many-listeners.ts";
@@ -91,7 +91,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     return this.#context.node.nodeId;
   }
 
-  append(input: AppendInput, options: StateAppendOptions = {}): Promise<Result> {
+  append(input: Appendable, options: StateAppendOptions = {}): Promise<Result> {
     return this.#appends.append(input, options);
   }
 

@@ -5,7 +5,7 @@ import {
   conditionIn,
   type ConditionOptions,
 } from "../client/producer/conditions.ts";
-import type { AppendInput } from "../client/record.ts";
+import type { Appendable } from "../client/record.ts";
 import type { Names } from "../client/usage-warnings.ts";
 import { LogError } from "../common/errors.ts";
 import { classOf, isBytes, isMap, isObjectLiteral } from "../common/realms.ts";
@@ -47,7 +47,7 @@ export class StateAppends<Result> {
     });
   }
 
-  async append(input: AppendInput, options: StateAppendOptions): Promise<Result> {
+  async append(input: Appendable, options: StateAppendOptions): Promise<Result> {
     refuseOtherLog(options);
     usageWarnings.checkOptions("node.append()", options, APPEND_OPTIONS);
     const expect = conditionIn("node.append()", { ...options }, [input], usageWarnings);
@@ -86,7 +86,7 @@ export class StateAppends<Result> {
   }
 
   async #write(
-    record: AppendInput,
+    record: Appendable,
     expect: ConditionOptions["expect"],
     timeoutMs: number,
   ): Promise<Result> {

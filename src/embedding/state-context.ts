@@ -1,5 +1,5 @@
 import type { ConditionOptions } from "../client/producer/conditions.ts";
-import type { AppendInput, LogRecord } from "../client/record.ts";
+import type { Appendable, LogRecord } from "../client/record.ts";
 import type { Clock, Random, Scheduler } from "../common/ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { EmbeddedState } from "../runtime/replica/features/state-machine/embedded-state.ts";
@@ -14,7 +14,7 @@ export const PAUSE_MS = 20;
 
 interface Appender {
   append(
-    input: AppendInput,
+    input: Appendable,
     options: ConditionOptions & { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<{ readonly offset: number }>;
 }

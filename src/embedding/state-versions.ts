@@ -1,5 +1,5 @@
 import { kindOf } from "../client/producer/append-arguments.ts";
-import type { AppendInput, LogRecord } from "../client/record.ts";
+import type { Appendable, AppendInput, LogRecord } from "../client/record.ts";
 import { invalid } from "../common/errors.ts";
 import { isBytes, isMap } from "../common/realms.ts";
 import { isStateVersion, NEEDS_HEADER, parseNeeds } from "../wire/records/state-pieces.ts";
@@ -23,7 +23,7 @@ export function versionOf({ stateVersion }: { readonly stateVersion?: unknown })
  * Marks a record as one that only machines from version `needed` on understand.
  * @throws LogError INVALID_ARGUMENT if it would pause the very machine that appends it
  */
-export function needingVersion(input: AppendInput, needed: number, own: number): AppendInput {
+export function needingVersion(input: Appendable, needed: number, own: number): AppendInput {
   if (!isStateVersion(needed)) {
     const shown = typeof needed === "number" ? String(needed) : kindOf(needed);
     throw invalid(`needsState is ${shown}`, "give a whole number, such as 2");

@@ -4,7 +4,7 @@ import { type ErrorCode, LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../src/sim/cluster/host.ts";
 import type { Simulation } from "../../src/sim/cluster/simulation.ts";
-import { lowBytes } from "../../src/sim/options.ts";
+import { lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 
 /** Breaks a node, and returns the function that repairs it. */
@@ -81,8 +81,8 @@ export interface FaultRig {
 }
 
 /** Starts three simulated nodes with the compacted log `orders`, which n1 leads. */
-export async function startFaultRig(): Promise<FaultRig> {
-  const cluster = await SmallCluster.started(1, {}, { segmentBytes: 1 << 20 });
+export async function startFaultRig(options: Partial<SimulationOptions> = {}): Promise<FaultRig> {
+  const cluster = await SmallCluster.started(1, {}, { segmentBytes: 1 << 20, ...options });
   const { simulation } = cluster;
   const caller = (...endpoints: string[]): Caller => {
     const random = simulation.fork();

@@ -25,7 +25,7 @@ async function start(settings: Partial<LogSettings> = {}) {
 
 async function textOf(
   log: BalsaLog,
-  offset: number,
+  offset: number | "start" | "end",
   count?: number,
   options?: ReadCallOptions<string>,
 ): Promise<string> {
@@ -80,6 +80,15 @@ describe("read", () => {
     const error = { code: "OFFSET_TRIMMED", logStartOffset: 2 };
     await expect(client.read(1)).rejects.toMatchObject(error);
     expect(await textOf(client, 2)).toBe("c");
+  });
+
+  it("begins at the start or the end, and finds nothing at the largest offset", async () => {
+    const { client } = await start();
+    await client.admin.trim(2);
+
+    expect(await textOf(client, "start", 3)).toBe("cde");
+    expect(await textOf(client, "end", 3)).toBe("");
+    expect(await textOf(client, Number.MAX_SAFE_INTEGER)).toBe("");
   });
 
   it("decodes only the records that it returns, and names one that the codec refuses", async () => {
@@ -138,6 +147,10 @@ describe("read", () => {
       [[1.5], "is 1.5", "give a number"],
       [[Infinity], "is Infinity", "give a number"],
       [[{ offset: 1 }], "is an Object", "read(record.offset)"],
+      [["End"], 'the string "End"', '"start" or "end"'],
+      [[0, 1, { backwards: true }], 'no option "backwards"', 'Did you mean "backward"?'],
+      [[0, 1, { reverse: true }], 'no option "reverse"', "backward"],
+      [[0, 1, { backward: "yes" }], "backward", "true or false"],
       [[0, -1], "count of read() is -1", "give a number"],
       [[0, "2"], 'the string "2"', "give a number"],
       [[0, NaN], "is NaN", "give a number"],
@@ -159,6 +172,25 @@ describe("read", () => {
       });
     }
     expect(await read([1, null, null])).toMatchObject([{ offset: 1 }]);
+  });
+
+  it("lets a hundred reads, gets and tails share a signal without a warning", async () => {
+    const { client } = await start({ cleanupPolicy: "compact" });
+    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const view = client.view();
+
+    for (const call of [
+      (signal: AbortSignal) => client.read(0, 1, { signal }),
+      (signal: AbortSignal) => client.read("end", 1, { backward: true, signal, timeoutMs: 9000 }),
+      (signal: AbortSignal) => view.get("a", { signal }),
+      (signal: AbortSignal) => client.tail({ to: 0, signal })[Symbol.asyncIterator]().next(),
+    ]) {
+      const { signal } = new AbortController();
+      await Promise.all(Array.from({ length: 100 }, () => call(signal)));
+    }
+
+    expect(warn).not.toHaveBeenCalled();
   });
 
   it("is not demanded of a program's own Log or Client", async () => {
@@ -187,4 +219,75 @@ describe("read", () => {
 
     expect(await own.log("own").offsets()).toMatchObject({ highWatermark: 6 });
   });
+});
+
+describe("read, backwards", () => {
+  const backward = { backward: true };
+
+  it("returns every page newest first, with fewer records only at the start", async () => {
+    const { client } = await start();
+    await client.admin.trim(1);
+
+    for (const offset of [0, 1, 2, 3, 4, 5, 6, 7, 1000, Number.MAX_SAFE_INTEGER]) {
+      for (const count of [0, 1, 2, 4, 7, Infinity]) {
+        const before = "abcdef".split("").slice(1, offset).toReversed();
+        expect(await textOf(client, offset, count, backward)).toBe(before.slice(0, count).join(""));
+      }
+    }
+    expect(await textOf(client, "end", 2, backward)).toBe("fe");
+    expect(await textOf(client, "start", 2, backward)).toBe("");
+  });
+
+  it("is only shorter if the log was trimmed after the previous page", async () => {
+    const { client } = await start();
+    expect(await textOf(client, "end", 2, backward)).toBe("fe");
+
+    await client.admin.trim(3);
+
+    expect(await textOf(client, 4, 2, backward)).toBe("d");
+    expect(await textOf(client, 2, 2, backward)).toBe("");
+  });
+
+  it("fills a page of a compacted log, and decodes no other record", async () => {
+    const { client, producer } = await start({ cleanupPolicy: "compact" });
+    const replaced = Array.from({ length: 100 }, (_, at) => ({ key: "n", value: `${at}` }));
+    await producer.appendBatch([{ key: "m", value: "-1" }, ...replaced]);
+    await client.admin.triggerSnapshot();
+
+    // The older values are letters, which this codec refuses.
+    const page = await client.read("end", 2, { ...backward, codec: codecs.json() });
+
+    expect(page.map(({ offset, value }) => [offset, value])).toEqual([
+      [106, 99],
+      [6, -1],
+    ]);
+  });
+
+  it("needs no majority if it is local", async () => {
+    const { client, cluster } = await start();
+    await cluster.caughtUp();
+    cluster.kill("n1");
+    cluster.kill("n2");
+
+    expect(await textOf(client, "end", 3, { ...backward, consistency: "local" })).toBe("fed");
+  });
+});
+
+it("A tail takes an offset as a number or as an object, at both its ends", async () => {
+  const { client } = await start();
+  const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  const tail = (options: object) => client.tail({ ...options, codec });
+
+  let text = "";
+  for await (const { value } of tail({ from: 1, to: { offset: 4 } })) text += value;
+  expect(text).toBe("bcd");
+  expect(warn).not.toHaveBeenCalled();
+
+  expect(() => tail({ from: -1 })).toThrow("from is -1");
+  expect(() => tail({ to: { offset: "4" } })).toThrow("to.offset is");
+  expect(() => tail({ to: { offset: 4, last: 1 } })).toThrow("both last and offset");
+  await client.admin.trim(2);
+  const trimmed = tail({ from: 1 })[Symbol.asyncIterator]().next();
+  await expect(trimmed).rejects.toMatchObject({ code: "OFFSET_TRIMMED" });
 });

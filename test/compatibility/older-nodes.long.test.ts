@@ -22,6 +22,11 @@ describe.each(byTier(ENDS, COMMITS))("a node of release %s", (commit) => {
         for (const count of [1, 3, Infinity]) {
           const records = await client.read(offset, count, { codec: codecs.text, consistency });
           expect(records.map(({ value }) => value)).toEqual(values.slice(offset, offset + count));
+
+          const options = { backward: true, codec: codecs.text, consistency };
+          const page = await client.read(offset, count, options);
+          const before = values.slice(0, offset).toReversed();
+          expect(page.map(({ value }) => value)).toEqual(before.slice(0, count));
         }
       }
     }

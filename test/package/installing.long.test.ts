@@ -391,9 +391,12 @@ describe("a project with the package of a checkout that was not built", () => {
 
     it("has the types that they need", async () => {
       const flags = "--noEmit --strict --skipLibCheck --target esnext --types node".split(" ");
-      flags.push("--allowImportingTsExtensions", "own-cluster.ts");
+      flags.push("--allowImportingTsExtensions", "own-cluster.ts", "calls.ts");
       await writeFile(join(project, "own-cluster.ts"), OWN_CLUSTER);
-      expect(await run(project, join(ROOT, "node_modules/.bin/tsc"), ...flags, ...typed)).toBe("");
+      cpSync(join(ROOT, "test/package/documented-calls.ts"), join(project, "calls.ts"));
+      const compiled = run(project, join(ROOT, "node_modules/.bin/tsc"), ...flags, ...typed);
+      // The message of the error lacks what the compiler has printed.
+      expect(await compiled.catch(inspect)).toBe("");
     });
 
     it("passes the test on real processes", async () => {

@@ -1,5 +1,5 @@
 import { Scope } from "../../common/scope.ts";
-import type { CallOptions, ClientContext } from "../connection/calls.ts";
+import { type CallOptions, type ClientContext, shared } from "../connection/calls.ts";
 import type { Signatures } from "../usage-warnings.ts";
 
 type Method = (...args: unknown[]) => Promise<unknown>;
@@ -19,7 +19,7 @@ export function withOneTimeout<Api extends object>(
       const options = (args[at] ?? {}) as CallOptions;
       const { signal, timeoutMs = 0 } = options;
       if (!(timeoutMs > 0)) return method(...args);
-      using scope = new Scope().follow(signal).limit(scheduler, timeoutMs);
+      using scope = new Scope().follow(shared(signal)).limit(scheduler, timeoutMs);
       return await method(...args.with(at, { ...options, signal: scope.signal }));
     };
     return [name, limited];

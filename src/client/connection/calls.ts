@@ -1,6 +1,7 @@
 import { copyError, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { allowManyListeners } from "../../common/many-listeners.ts";
 import type { Clock, Random, Scheduler } from "../../common/ports.ts";
 import { abortError, Scope } from "../../common/scope.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../../wire/call-network.ts";
@@ -67,11 +68,17 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
   options ??= {};
   checkCallOptions(options);
   refuseOtherLog(options, context.binding.name);
-  const scope = new Scope().follow(context.closing).follow(options.signal);
+  const scope = new Scope().follow(context.closing).follow(shared(options.signal));
   const { binding, policy, scheduler } = context;
   return options.timeoutMs === undefined || options.timeoutMs === null
     ? scope.limit(scheduler, policy.maxElapsedMs, binding.congestion())
     : scope.limit(scheduler, options.timeoutMs);
+}
+
+/** Returns a caller's signal, to which any number of calls may listen without a warning. */
+export function shared(signal: AbortSignal | undefined): AbortSignal | undefined {
+  if (signal !== undefined) allowManyListeners(signal);
+  return signal;
 }
 
 /**

@@ -36,7 +36,14 @@ import {
 } from "./active-period.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
 import type { UsageWarnings, Names } from "../usage-warnings.ts";
-import { type AppendInput, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
+import {
+  type Appendable,
+  type AppendInput,
+  type Codec,
+  encodeInputs,
+  type LogRecord,
+  plainOr,
+} from "../record.ts";
 import { interruptible } from "../reading/interruptible.ts";
 import { TailIterator } from "../reading/tail.ts";
 import {
@@ -155,11 +162,24 @@ export interface GroupConsumer<V = Uint8Array>
   close(): Promise<void>;
 }
 
+/** A member as Balsa returns it. Later releases may add members to this type. */
+export interface BalsaGroup<V = Uint8Array> extends GroupConsumer<V> {
+  /** Does what {@link GroupConsumer.append} does. A string or bytes can stand for a record. */
+  append<W = V | string | Uint8Array>(
+    inputs: readonly Appendable<NoInfer<W>>[],
+    options: GroupAppendOptions<W>,
+  ): Promise<AppendAck[]>;
+  append<W = V | string | Uint8Array>(
+    inputs: readonly AppendInput<NoInfer<W>>[],
+    options: GroupAppendOptions<W>,
+  ): Promise<AppendAck[]>;
+}
+
 const COMMIT_EVERY_MS = 1000;
 /** The results of this many records fit into one entry if each has up to 4 KB. */
 const DEFAULT_MAX_RECORDS = 1000;
 
-export class LogGroup<V> implements GroupConsumer<V> {
+export class LogGroup<V> implements BalsaGroup<V> {
   readonly #context: ClientContext;
   readonly #delayLimit: DelayLimit;
   /** The log that the group reads, which may be the group's own log. */
@@ -355,7 +375,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   async append<W = V | string | Uint8Array>(
-    inputs: readonly AppendInput<NoInfer<W>>[],
+    inputs: readonly Appendable<NoInfer<W>>[],
     given: GroupAppendOptions<W>,
   ): Promise<AppendAck[]> {
     // A caller in plain JavaScript may omit the options.
@@ -678,7 +698,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
 /** Encodes the inputs as the payload of one entry. Returns undefined if there are no inputs. */
 function encodeResults<W>(
-  inputs: readonly AppendInput<W>[],
+  inputs: readonly Appendable<W>[],
   codec: Codec<W>,
   records: Processed,
   mistakes: UsageWarnings | undefined,

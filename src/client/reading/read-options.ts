@@ -14,7 +14,7 @@ import { looksLikeSeconds, type Names, onlyOneOf } from "../usage-warnings.ts";
 import { type Codec, type LogRecord, readKey } from "../record.ts";
 
 /**
- * Where a tail begins. `last` is a number of records before the end, and `timestamp` is a Date or
+ * Where a tail begins. `last` is a number of offsets before the end, and `timestamp` is a Date or
  * milliseconds since 1970.
  */
 export type From =
@@ -66,7 +66,7 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
    */
   readonly consistency?: "linearizable" | "local" | undefined;
   /**
-   * If true, a `local` tail also sees everything that this client appended or read before the tail
+   * If true, a `local` tail also sees everything that its handle appended or read before the tail
    * began. Default false.
    */
   readonly session?: boolean | undefined;
@@ -76,6 +76,14 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
   readonly signal?: AbortSignal | undefined;
   /** The loop ends with `TIMEOUT` after this time. By default, there is no limit. */
   readonly timeoutMs?: number | undefined;
+}
+
+/** The options of `tail`, in which both ends take an offset in both forms. */
+export interface WideTailOptions<V = Uint8Array> extends Omit<TailOptions<V>, "from" | "to"> {
+  /** Where the tail begins, as in {@link TailOptions.from}. A number is an offset. */
+  readonly from?: TailOptions["from"] | number;
+  /** Where the tail ends, as in {@link TailOptions.to}. */
+  readonly to?: TailOptions["to"] | { readonly offset: number };
 }
 
 export interface BatchesOptions {
@@ -126,6 +134,29 @@ export function checkBatchesOptions({ mistakes }: ClientContext, options: Batche
   if (!Number.isSafeInteger(maxRecords) || maxRecords < 1) {
     throw invalid(`maxRecords is ${kindOf(maxRecords)}`, `give 1, 2, 3 …: ${example}`);
   }
+}
+
+/** Turns a number in `from` into `{ offset }`, and an `{ offset }` in `to` into a number. */
+export function withPlainPositions<V>(options: WideTailOptions<V>): TailOptions<V> {
+  const { from, to } = options;
+  const isOffsetObject = typeof to === "object" && to !== null && "offset" in to;
+  if (typeof from !== "number" && !isOffsetObject) return options as TailOptions<V>;
+
+  if (typeof from === "number") count("from", from);
+  return {
+    ...options,
+    from: typeof from === "number" ? { offset: from } : from,
+    to: isOffsetObject ? offsetInTo(to) : to,
+  };
+}
+
+function offsetInTo(to: { readonly offset: number }): number {
+  const surplus = ["timestamp", "last"].find((name) => name in to);
+  if (surplus !== undefined) {
+    throw invalid(`to has both ${surplus} and offset`, "give only one, as in to: record.offset");
+  }
+  count("to.offset", to.offset);
+  return to.offset;
 }
 
 const TIME_HINT = "give a Date, or whole milliseconds since 1970";

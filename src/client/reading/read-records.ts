@@ -1,23 +1,24 @@
 import { invalid, LogError } from "../../common/errors.ts";
+import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import { errorAbout } from "../../common/log-hints.ts";
-import type { ReadRequest, ReadResponse } from "../../wire/messages/log-messages.ts";
-import { bytesForRecords } from "../../wire/read-from.ts";
-import { iterateFrames, recordBytesIn } from "../../wire/records/frame-records.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
   openScope,
-  recordLogEnd,
 } from "../connection/calls.ts";
 import { checkCodec, shownOption } from "../producer/append-arguments.ts";
-import { addRecords, type Codec, codecs, type LogRecord } from "../record.ts";
+import { type Codec, codecs, decodeInPlace, type LogRecord } from "../record.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
-import { CONSISTENCIES, DEFAULT_MAX_BYTES, refuseHole } from "./read-options.ts";
+import { newestRecords, newStart } from "./page-search.ts";
+import { CONSISTENCIES } from "./read-options.ts";
+import { type Ends, ReadRequests } from "./read-requests.ts";
 import { StreamedCalls } from "./streamed-calls.ts";
 
 export interface ReadCallOptions<V = Uint8Array> extends CallOptions {
+  /** If true, the read returns the records before its offset, newest first. */
+  readonly backward?: boolean | undefined;
   /** Decodes the values. By default, values are bytes. */
   readonly codec?: Codec<V> | undefined;
   /**
@@ -25,27 +26,28 @@ export interface ReadCallOptions<V = Uint8Array> extends CallOptions {
    * began, whichever node serves it. With `local`, it sees what its node has.
    */
   readonly consistency?: "linearizable" | "local" | undefined;
-  /** If true, a `local` read also sees everything that this client appended or read before. */
+  /** If true, a `local` read also sees everything that its handle appended or read before. */
   readonly session?: boolean | undefined;
 }
 
 const READ_CALL_OPTIONS: Names<ReadCallOptions> = {
+  backward: "boolean",
   codec: "opaque",
   consistency: CONSISTENCIES,
   session: "boolean",
   ...CALL_OPTIONS,
 };
 
-/** The wire has 32 bits for a count. No answer has this many records. */
-const MAX_RECORDS = 2 ** 31;
-/** How often compactions may move the end of a read. A slow read would otherwise never end. */
-const MAX_MOVES = 4;
+/** Where a read begins. A backward read begins just before it. */
+type ReadPosition = number | "start" | "end";
 
 /** Performs the calls of `read` on one log. */
 export class RecordReader {
   readonly #context: ClientContext;
   readonly #linearizable: StreamedCalls<"Read">;
   readonly #local: StreamedCalls<"Read">;
+  /** The ends of the log that a backward read has last looked up. */
+  #ends: Ends = { logStartOffset: 0, highWatermark: 0 };
 
   constructor(context: ClientContext) {
     this.#context = context;
@@ -54,98 +56,81 @@ export class RecordReader {
   }
 
   async read<V>(
-    offset: number,
-    count: number,
-    options: ReadCallOptions<V>,
-  ): Promise<LogRecord<V>[]> {
-    try {
-      checkRange(offset, count);
-      checkOptions(options);
-      return await this.#collect(offset, count, options);
-    } catch (thrown) {
-      throw errorAbout(this.#context.binding.name, LogError.from(thrown));
-    }
-  }
-
-  async #collect<V>(
-    offset: number,
+    position: ReadPosition,
     count: number,
     options: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]> {
     const context = this.#context;
-    const { codec = codecs.bytes as Codec<V>, consistency, session, timeoutMs } = options;
-    // The caller's timeout covers all requests together.
-    using scope = timeoutMs === undefined ? undefined : openScope(context, options);
-    const limit = { signal: scope?.signal ?? options.signal, timeoutMs };
-    const calls = consistency === "local" ? this.#local : this.#linearizable;
+    try {
+      checkRange(position, count);
+      checkOptions(options);
+      if (count === 0) return [];
 
-    const records: LogRecord<V>[] = [];
-    let position = offset;
-    let end = Infinity;
-    let moves = 0;
-    let recordBytes: number | undefined;
-    while (records.length < count && position < end) {
-      const maxRecords = Math.min(count - records.length, MAX_RECORDS);
-      const request: ReadRequest = {
-        fromOffset: position,
-        maxRecords,
-        maxBytes: Math.min(DEFAULT_MAX_BYTES, bytesForRecords(maxRecords, recordBytes)),
-        consistency: consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE",
-        rawFrames: true,
-        minHighWatermark: session === true ? context.seenEnd : undefined,
-      };
-      const answer = await calls.ask(request, limit).catch(nothingBeyondEnd);
-      if (answer === undefined) break;
+      const { backward, codec = codecs.bytes as Codec<V>, consistency, timeoutMs } = options;
+      // The caller's timeout covers all requests together.
+      using scope = timeoutMs === undefined ? undefined : openScope(context, options);
+      const limit = { signal: scope?.signal ?? options.signal, timeoutMs };
+      const calls = consistency === "local" ? this.#local : this.#linearizable;
+      const requests = new ReadRequests(context, calls, options, limit);
+      if (backward !== true) return await readForward(requests, position, count, codec);
 
-      recordLogEnd(context, answer.highWatermark);
-      addAnswer(records, answer, position, count, codec);
-      position = answer.nextOffset;
-      // The first answer fixes the end, so that a read does not chase a fast producer.
-      end = Math.min(end, answer.highWatermark);
-      // A compaction past the end may have removed unread records of keys that have newer ones.
-      if (answer.compactedTo > end && moves < MAX_MOVES) {
-        end = answer.compactedTo;
-        moves++;
-      }
-      if (records.length < count) recordBytes = recordBytesIn(answer.frames) ?? recordBytes;
+      // The search also fetches records that it does not return, and the codec must not see them.
+      const page = await this.#readBackward(requests, position, count);
+      return page.map((record) => decodeInPlace(record, codec));
+    } catch (thrown) {
+      throw errorAbout(context.binding.name, LogError.from(thrown));
     }
-    return records;
+  }
+
+  async #readBackward(
+    requests: ReadRequests,
+    position: ReadPosition,
+    count: number,
+  ): Promise<LogRecord[]> {
+    const before = position === "start" ? 0 : position === "end" ? Infinity : position;
+    // A page within the known ends needs no lookup, unless a node that lags may serve it.
+    const isWithin =
+      before - count >= this.#ends.logStartOffset && before <= this.#ends.highWatermark;
+    const ends = isWithin && !requests.areLocal ? this.#ends : await requests.ends();
+    this.#ends = ends;
+
+    const bounds = { start: ends.logStartOffset, end: Math.min(before, ends.highWatermark) };
+    return newestRecords(bounds, count, (from, to, most) =>
+      requests.records(from, most, codecs.bytes, to),
+    );
   }
 }
 
-function nothingBeyondEnd(thrown: unknown): undefined {
-  if (LogError.from(thrown).code !== "OFFSET_BEYOND_END") throw thrown;
-}
-
-/** Adds the records of an answer, starting at `from`, until there are `count`. */
-function addAnswer<V>(
-  records: LogRecord<V>[],
-  { compactedTo, frames }: ReadResponse,
-  from: number,
+async function readForward<V>(
+  requests: ReadRequests,
+  position: ReadPosition,
   count: number,
   codec: Codec<V>,
-): void {
-  let position = from;
-  for (const frame of iterateFrames(frames)) {
-    const { baseOffset, recordCount, type } = frame.header;
-    if (type !== "data" || baseOffset + recordCount <= position) continue;
-    refuseHole(position, baseOffset, compactedTo);
+): Promise<LogRecord<V>[]> {
+  // A node refuses a larger number, and no log reaches it.
+  if (typeof position === "number" && position <= MAX_RECEIVED_NUMBER) {
+    return requests.records(position, count, codec);
+  }
 
-    const to = Math.max(position, baseOffset) + count - records.length;
-    addRecords(records, frame, { from: position, to }, codec);
-    if (records.length === count) return;
-    position = baseOffset + recordCount;
+  let from = (await requests.ends()).logStartOffset;
+  if (position !== "start") return [];
+  for (;;) {
+    try {
+      return await requests.records(from, count, codec);
+    } catch (thrown) {
+      from = newStart(thrown, from);
+    }
   }
 }
 
 /** @throws LogError INVALID_ARGUMENT */
 function checkRange(offset: unknown, count: unknown): void {
-  if (!isWhole(offset)) {
+  if (!isWhole(offset) && offset !== "start" && offset !== "end") {
     throw invalid(
       `the offset of read() is ${shownOption(offset)}`,
       "offset" in Object(offset)
         ? "give only the number: read(record.offset)"
-        : "give a number: 0, 1, 2 …",
+        : 'give a number: 0, 1, 2 …, or "start" or "end"',
     );
   }
 
@@ -167,9 +152,11 @@ function isWhole(value: unknown): boolean {
 function checkOptions<V>(options: ReadCallOptions<V>): void {
   rejectUnknownOptions("read()", options, READ_CALL_OPTIONS);
   checkCodec(options.codec, "decode");
-  const { session = false } = options;
-  if (typeof session !== "boolean") {
-    throw invalid(`session is ${shownOption(session)}`, "give true or false");
+  for (const name of ["backward", "session"] as const) {
+    const given: unknown = options[name];
+    if (given !== undefined && typeof given !== "boolean") {
+      throw invalid(`${name} is ${shownOption(given)}`, "give true or false");
+    }
   }
   checkCallOptions(options);
 }

@@ -19,6 +19,7 @@ import {
   checkCallOptions,
   type ClientContext,
   recordLogEnd,
+  shared,
 } from "../connection/calls.ts";
 import {
   type BatchesOptions,
@@ -39,7 +40,7 @@ import {
   addRecords,
   type Codec,
   codecs,
-  decode,
+  decodeInPlace,
   type LogRecord,
   type readHeaders,
 } from "../record.ts";
@@ -232,7 +233,7 @@ export class TailIterator<V> implements Tail<V> {
   #openScope(): Scope {
     const { signal, timeoutMs } = this.#options;
     const { closing, scheduler } = this.#context;
-    const scope = new Scope().follow(closing).follow(this.#closing.signal).follow(signal);
+    const scope = new Scope().follow(closing).follow(this.#closing.signal).follow(shared(signal));
     return timeoutMs === undefined ? scope : scope.limit(scheduler, timeoutMs);
   }
 
@@ -647,13 +648,6 @@ export class TailIterator<V> implements Tail<V> {
 function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {
   if (items.length <= maxLength) yield items;
   else for (let at = 0; at < items.length; at += maxLength) yield items.slice(at, at + maxLength);
-}
-
-/** Decodes the value in place, because copying each record would cost more than most codecs do. */
-function decodeInPlace<V>(record: LogRecord, codec: Codec<V>): LogRecord<V> {
-  const changed: { value: unknown } = record;
-  if (record.value !== null) changed.value = decode(record.value, codec, record.offset);
-  return changed as LogRecord<V>;
 }
 
 function refuseUndecodable(_record: LogRecord, error: LogError): never {

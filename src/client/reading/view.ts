@@ -10,6 +10,7 @@ import {
   type CallOptions,
   type ClientContext,
   recordLogEnd,
+  shared,
 } from "../connection/calls.ts";
 import { CONDITION_OPTIONS, type ConditionOptions } from "../producer/conditions.ts";
 import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
@@ -134,7 +135,7 @@ export interface View<V = Uint8Array> extends AsyncDisposable {
   /**
    * Resolves when a node can answer `get`. A node that has just started reads the whole log first.
    */
-  ready(options?: CallOptions): Promise<void>;
+  ready(options?: GetOptions): Promise<void>;
   /**
    * The offset at which `watch` begins. The last call of `entries` covered everything before it. If
    * there was no such call, it is the end of the log at the first call of `ready`.
@@ -228,7 +229,10 @@ export class KeyValueView<V> implements View<V> {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const context = this.#context;
     const startedMs = context.clock.nowMs();
-    using stop = new Scope().follow(this.#closing.signal).follow(options.signal).follow(ended);
+    using stop = new Scope()
+      .follow(this.#closing.signal)
+      .follow(shared(options.signal))
+      .follow(ended);
     const limits = { ...options, signal: stop.signal };
     const ends = await callCluster(context, "read", "Offsets", request, limits).catch(
       (thrown: unknown) => {
@@ -272,7 +276,10 @@ export class KeyValueView<V> implements View<V> {
 
     const start = from ?? this.#position;
     const isFromFirst = start === 0 || timeOf(watchFrom(start)) === 0;
-    using stop = new Scope().follow(this.#closing.signal).follow(options.signal).follow(ended);
+    using stop = new Scope()
+      .follow(this.#closing.signal)
+      .follow(shared(options.signal))
+      .follow(ended);
     const tail = this.#tail(prefix, {
       ...options,
       signal: stop.signal,
@@ -295,7 +302,7 @@ export class KeyValueView<V> implements View<V> {
     }
   }
 
-  async ready(options: CallOptions = {}): Promise<void> {
+  async ready(options: GetOptions = {}): Promise<void> {
     this.#context.mistakes?.checkOptions("ready()", options, GET_OPTIONS);
     // Any key works, because the node answers only when it has read all keys.
     const { highWatermark } = await this.#ask(this.#prefix, options ?? {});

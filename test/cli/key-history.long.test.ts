@@ -20,9 +20,9 @@ afterAll(async () => {
   await node?.[Symbol.asyncDispose]();
 });
 
-/** Creates an indexed log, and returns the ways to use it. */
-async function newLog() {
-  const log = await client.logs.create(`log-${++logs}`, { keyIndex: true });
+/** Creates a log, by default with a key index, and returns the ways to use it. */
+async function newLog(settings: object = { keyIndex: true }) {
+  const log = await client.logs.create(`log-${++logs}`, settings);
   const url = `${origin}/logs/${log.name}/records`;
   const post = async (query: string, body: string, headers: Record<string, string> = {}) => {
     const response = await fetch(`${url}?${query}`, { method: "POST", body, headers });
@@ -154,6 +154,36 @@ describe("balsa tail --last", () => {
       stdout: "2\n3\n",
       stderr: expect.stringContaining('-u "@2999-01-01" is 2999-01-01T00:00:00.000Z'),
     });
+  });
+});
+
+describe("balsa tail without a key", () => {
+  const lines = (from: number, to: number) =>
+    Array.from({ length: to - from }, (_, at) => `${from + at}\n`).join("");
+
+  it("counts the records of a compacted log, except with -o", async () => {
+    const { balsa, log, post } = await newLog({ cleanupPolicy: "compact" });
+    await post("", lines(0, 20));
+    await post("key=a", lines(20, 100));
+    await log.admin.triggerSnapshot();
+
+    expect((await balsa("tail -e")).stdout).toBe(`${lines(11, 20)}99\n`);
+    expect((await balsa("tail -e --last 3")).stdout).toBe("18\n19\n99\n");
+    expect((await balsa("tail --last 3 -u 50")).stdout).toBe(lines(17, 20));
+    expect((await balsa("tail -u 13")).stdout).toBe(lines(11, 13));
+    expect((await balsa("tail -n 2")).stdout).toBe(lines(11, 13));
+    expect((await balsa("tail -e -o -10")).stdout).toBe("99\n");
+  });
+
+  it("prints any number of the newest records, or all that the log has", async () => {
+    const { balsa, post } = await newLog({});
+    expect(await balsa("tail -e --last 5")).toMatchObject({ code: 0, stdout: "" });
+    await post("", lines(0, 3000));
+
+    for (const last of [1000, 2500, 3000, 9000]) {
+      const { stdout } = await balsa(`tail -e --last ${last}`);
+      expect(stdout).toBe(lines(Math.max(0, 3000 - last), 3000));
+    }
   });
 });
 

@@ -186,7 +186,7 @@ export const seek = defineCommand({
   flags: {
     to: {
       required: true,
-      describe: "The next record: start, end, N, -N (the last N) or @time, as for `balsa tail -o`",
+      describe: "The next record: start, end, N, -N (N offsets before the end) or @time",
     },
     source: { describe: "The log that a new group reads, if not the one that has the group" },
     topic: {

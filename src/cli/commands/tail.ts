@@ -1,4 +1,4 @@
-import type { Log, LogRecord, TailOptions } from "../../client/index.ts";
+import type { Log, LogRecord } from "../../client/index.ts";
 import { isError } from "../../common/realms.ts";
 import { commandLogOf } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
@@ -13,21 +13,23 @@ import { parseTemplate } from "../records/record-text.ts";
 import { exitWhenReaderLeaves, forStdout, onOutputError, say } from "../output/terminal.ts";
 import { printFailure } from "../output/print-failure.ts";
 import { parseFrom, parseUntil } from "../records/read-position.ts";
+import { reportSkipped, tailedRecords } from "../records/tailed-records.ts";
 import { onStopSignal } from "../stop-signals.ts";
 
 const flags = {
   offset: {
     alias: "o",
     describe:
-      "Where to begin: start, end, N, -N (the last N), or a time: @ISO, @ and seconds or ms " +
-      "since 1970, 'an hour ago', 'in 10m' (default: -10; with --key or --key-prefix: start)",
+      "Where to begin: start, end, N, -N (N offsets before the end), or a time: @ISO, @ and " +
+      "seconds or ms since 1970, 'an hour ago', 'in 10m' (default: the last ten records; with " +
+      "--key or --key-prefix: start)",
   },
   until: {
     alias: "u",
     describe: "Stop before this offset or time, whose records are not printed",
   },
   key: { alias: "k", mayBeEmpty: true, describe: "Only records with this key" },
-  last: { read: integer(1), describe: "With --key: begin with the newest N records of that key" },
+  last: { read: integer(1), describe: "Begin with the newest N records, or with those of --key" },
   "key-prefix": { mayBeEmpty: true, describe: "Only records whose key begins with this" },
   count: { alias: "n", read: integer(), describe: "Stop after this many records" },
   "exit-at-end": {
@@ -73,7 +75,7 @@ export const tail = defineCommand({
   examples: [
     ["tail", "the last ten, then follow"],
     ["tail -o start -e > copy.txt", "the whole log"],
-    ["tail -o -100 -e", "the last hundred"],
+    ["tail --last 100 -e", "the last hundred"],
     ["tail -o @2026-01-31T12:00:00Z -n 5", "five records from a time on"],
     ["tail -o @2026-01-31 -u @2026-02-01", "the records of one day"],
     ["tail -o '2 hours ago' -u 'an hour ago'", "the hour before the last"],
@@ -93,10 +95,11 @@ export const tail = defineCommand({
     }
 
     const startsAtEnd = (args.key ?? args.keyPrefix ?? args.group) === undefined;
-    const from = parseFrom("-o", args.offset ?? (startsAtEnd ? "-10" : "start"));
+    const isDefaultStart = startsAtEnd && (args.offset ?? args.last) === undefined;
+    const from = parseFrom("-o", args.offset ?? "start");
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);
     if (args.key !== undefined && args.group === undefined) suggestLast(from);
-    if (until !== undefined) explainRange(from, until, startsAtEnd && args.offset === undefined);
+    if (until !== undefined) explainRange(from, until, isDefaultStart);
 
     const output = new BufferedOutput();
     const isArray = args.writeOut === "json";
@@ -119,7 +122,8 @@ export const tail = defineCommand({
             if (args.group !== undefined) {
               return printAsMember(log, args.group, from, { output, print }, args);
             }
-            for await (const batch of recordsFrom(log, from, until, args)) {
+            const start = isDefaultStart ? "default" : from;
+            for await (const batch of tailedRecords(log, start, until, args)) {
               for (const record of batch) print(record);
               await output.flush();
             }
@@ -144,14 +148,14 @@ function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
   throw invalidValue("--group", "a group has no end and no node of its own", "use -n, or no group");
 }
 
-/** @throws Failure if `--last` is given without `--key`, or together with `-o` or `--group` */
-function checkLast({ group, key, last, offset }: Arguments): void {
+/** @throws Failure if `--last` is given with `-o`, `--group`, or only a prefix of keys */
+function checkLast({ group, key, keyPrefix, last, offset }: Arguments): void {
   if (last === undefined) return;
-  if (key === undefined) {
+  if (key === undefined && keyPrefix !== undefined) {
     throw invalidValue(
       "--last",
-      "it needs --key",
-      `-o -${last} begins with the last ${last} of all keys`,
+      "it cannot count the records of a prefix",
+      `give --key, or -o -${last} to search the last ${last} offsets`,
     );
   }
   if (offset === undefined && group === undefined) return;
@@ -162,7 +166,9 @@ function checkLast({ group, key, last, offset }: Arguments): void {
 /** Tells a user who combines `-o -N` with `--key` why fewer than N records may be printed. */
 function suggestLast(from: ReadFrom): void {
   if (typeof from !== "object" || !("last" in from)) return;
-  say(`-o -${from.last} counts the records of all keys; --last ${from.last} counts this key's`);
+  say(
+    `-o -${from.last} counts all offsets; --last ${from.last} counts this key's records`,
+  );
 }
 
 /** Prints a hint if a tail with `-u` (until) is likely to show fewer records than expected. */
@@ -224,66 +230,6 @@ async function printAsMember(
 
   if (isWriting) process.exit();
   process.stdout.on("error", onOutputError);
-}
-
-/** Yields the wanted records as they arrive. */
-async function* recordsFrom(
-  log: Log,
-  from: ReadFrom,
-  until: ReadUntil | undefined,
-  args: Arguments,
-): AsyncGenerator<readonly LogRecord[]> {
-  const { key, keyPrefix, last, count = Number.POSITIVE_INFINITY, exitAtEnd, onTrimmed } = args;
-  const consistency = args.fromNode === undefined ? "linearizable" : "local";
-  const to = until !== undefined && "offset" in until ? until.offset : until;
-  const records = log.tail({
-    from: last === undefined ? from : { lastOfKey: last },
-    to: exitAtEnd ? await presentEnd(log, to, consistency) : to,
-    key,
-    keyPrefix,
-    consistency,
-    onTrimmed,
-    onSkipped: reportSkipped,
-  });
-  const reported =
-    typeof from === "object" && "offset" in from ? reportIfBeyond(log, from.offset) : undefined;
-
-  let left = count;
-  for await (const batch of records.batches()) {
-    yield left < batch.length ? batch.slice(0, left) : batch;
-    left -= batch.length;
-    if (left <= 0) return;
-  }
-  await reported;
-}
-
-/** Returns `to`, or the present end of the log if that comes first. */
-async function presentEnd(
-  log: Log,
-  to: number | { readonly timestamp: number } | undefined,
-  consistency: TailOptions["consistency"],
-): Promise<number | "end"> {
-  if (to === undefined) return "end";
-  // This tail yields no record. It only looks up the offset of the log's end, or of the time `to`.
-  const empty = log.tail({ from: typeof to === "number" ? "end" : to, to: 0, consistency });
-  await empty[Symbol.asyncIterator]().next();
-  return Math.min(empty.position ?? 0, typeof to === "number" ? to : Number.POSITIVE_INFINITY);
-}
-
-function reportSkipped(offsets: number): void {
-  say(`skipped ${offsets} offsets: deleted before they were read`);
-}
-
-/** Explains why nothing is printed when the log ends before the wanted offset. */
-async function reportIfBeyond(log: Log, offset: number): Promise<void> {
-  try {
-    const { highWatermark } = await log.offsets();
-    if (offset > highWatermark) {
-      say(`offset ${offset} is beyond the end: the next record gets offset ${highWatermark}`);
-    }
-  } catch {
-    // The tail itself reports problems with the cluster.
-  }
 }
 
 const NEWLINE = 0x0a;

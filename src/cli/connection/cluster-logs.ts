@@ -1,4 +1,4 @@
-import type { Client, Log, LogInfo } from "../../client/index.ts";
+import type { BalsaClient, BalsaLog, Client, LogInfo } from "../../client/index.ts";
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type LogRef } from "../../common/log-id.ts";
@@ -36,12 +36,12 @@ type ConnectArguments = Pick<ClusterArguments, "connection" | "endpoints" | "tim
 /** Works like {@link withClient}, and also passes the log that the command line names. */
 export function withLog<T>(
   args: LogCommandArguments,
-  use: (log: Log, client: Client) => Promise<T>,
+  use: (log: BalsaLog, client: Client) => Promise<T>,
 ): Promise<T> {
   const { logIds } = args.connection;
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
-  let log: Log | undefined;
-  const useLog = async (client: Client): Promise<T> => {
+  let log: BalsaLog | undefined;
+  const useLog = async (client: BalsaClient): Promise<T> => {
     log = client.log(givenLog(args) ?? name, { id: logIds.get(name) });
     const result = await use(log, client);
     if (log.id !== undefined) logIds.set(name, log.id);

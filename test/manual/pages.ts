@@ -8,6 +8,7 @@ export const WITH_OUTPUT = [
   "docs/guide/queue-recipes.md",
   "docs/guide/script-workers.md",
   "docs/guide/event-store.md",
+  "docs/guide/audit-log.md",
   "docs/guide/pipeline.md",
   "docs/guide/keys-and-values.md",
   "docs/guide/personal-data.md",

@@ -98,7 +98,11 @@ export interface BalsaLog extends Log {
     count?: number,
     options?: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]>;
-  read<V = Uint8Array>(offset: MockArgument, count: never): Promise<LogRecord<V>[]>;
+  read<V = Uint8Array>(
+    offset: MockArgument,
+    count: never,
+    options?: ReadCallOptions<V>,
+  ): Promise<LogRecord<V>[]>;
   read<V = Uint8Array>(
     offset: number,
     count?: number,

@@ -1,3 +1,4 @@
+import { getMaxListeners, setMaxListeners } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import {
   type BalsaLog,
@@ -191,6 +192,16 @@ describe("read", () => {
     }
 
     expect(warn).not.toHaveBeenCalled();
+  });
+
+  it("keeps the limit of listeners that a program has set for its signal", async () => {
+    const { client } = await start();
+    const { signal } = new AbortController();
+    setMaxListeners(50, signal);
+
+    await client.read(0, 1, { signal });
+
+    expect(getMaxListeners(signal)).toBe(50);
   });
 
   it("is not demanded of a program's own Log or Client", async () => {

@@ -84,6 +84,9 @@ export function mocks(records: LogRecord<never>[], values: unknown[], log: Log):
       read: async (offset, count = 1) => records.slice(offset, offset + count),
     } satisfies Pick<BalsaLog, "read">,
     {
+      read: async (offset, _count, _options) => records.slice(offset + 1),
+    } satisfies Pick<BalsaLog, "read">,
+    {
       tail: (options) => log.tail({ from: startOf(options?.from) ? "end" : "start" }),
     } satisfies Pick<Log, "tail">,
     {

@@ -166,9 +166,7 @@ function checkLast({ group, key, keyPrefix, last, offset }: Arguments): void {
 /** Tells a user who combines `-o -N` with `--key` why fewer than N records may be printed. */
 function suggestLast(from: ReadFrom): void {
   if (typeof from !== "object" || !("last" in from)) return;
-  say(
-    `-o -${from.last} counts all offsets; --last ${from.last} counts this key's records`,
-  );
+  say(`-o -${from.last} counts all offsets; --last ${from.last} counts this key's records`);
 }
 
 /** Prints a hint if a tail with `-u` (until) is likely to show fewer records than expected. */

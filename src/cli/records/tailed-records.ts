@@ -62,9 +62,10 @@ async function* batchesOf(
   }
 
   // `--last` counts back from `to`, but the default is the end of the log, whatever `to` says.
-  const end = await presentEnd(log, to, consistency);
-  const before = start === "default" && to !== undefined ? "end" : end;
-  const { first, from } = await newest(log, last ?? DEFAULT_RECORDS, before, consistency);
+  const before = await presentEnd(log, start === "default" ? undefined : to, consistency);
+  const finding = newest(log, last ?? DEFAULT_RECORDS, before, consistency);
+  const { first, from } = await (start === "default" ? finding.catch(despiteCorruption) : finding);
+  const end = to === undefined ? before : await presentEnd(log, to, consistency);
   yield first.filter(({ offset }) => offset < end);
   yield* log.tail({ ...options, from, to: exitAtEnd ? end : to }).batches();
 }
@@ -76,26 +77,26 @@ async function* batchesOf(
 async function newest(
   log: BalsaLog,
   count: number,
-  end: number | "end",
+  end: number,
   consistency: Consistency,
 ): Promise<Beginning> {
   let page: readonly LogRecord[] = [];
-  try {
-    for (let left = count; left > 0; left -= PAGE_RECORDS) {
-      const before = page.at(-1)?.offset ?? end;
-      const size = Math.min(left, PAGE_RECORDS);
-      const older = await log.read(before, size, { backward: true, consistency });
-      if (older.length > 0) page = older;
-      if (older.length < size) break;
-    }
-  } catch (thrown) {
-    // A tail still delivers the records before a corrupt one.
-    if (LogError.from(thrown).code !== "CORRUPT") throw thrown;
-    return { first: [], from: end === "end" ? { last: count } : Math.max(0, end - count) };
+  for (let left = count; left > 0; left -= PAGE_RECORDS) {
+    const before = page.at(-1)?.offset ?? end;
+    const size = Math.min(left, PAGE_RECORDS);
+    const older = await log.read(before, size, { backward: true, consistency });
+    if (older.length > 0) page = older;
+    if (older.length < size) break;
   }
 
   const [latest] = page;
   return { first: page.toReversed(), from: latest === undefined ? "start" : latest.offset + 1 };
+}
+
+/** A read fails as a whole, but a tail still delivers the records before a corrupt one. */
+function despiteCorruption(thrown: unknown): Beginning {
+  if (LogError.from(thrown).code !== "CORRUPT") throw thrown;
+  return { first: [], from: { last: DEFAULT_RECORDS } };
 }
 
 /** Returns `to`, or the present end of the log if that comes first. */

@@ -1,7 +1,7 @@
 import { copyError, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { allowManyListeners } from "../../common/many-listeners.ts";
+import { liftDefaultLimit } from "../../common/many-listeners.ts";
 import type { Clock, Random, Scheduler } from "../../common/ports.ts";
 import { abortError, Scope } from "../../common/scope.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../../wire/call-network.ts";
@@ -77,7 +77,7 @@ export function openScope(context: ClientContext, options?: CallOptions): Scope 
 
 /** Returns a caller's signal, to which any number of calls may listen without a warning. */
 export function shared(signal: AbortSignal | undefined): AbortSignal | undefined {
-  if (signal !== undefined) allowManyListeners(signal);
+  if (signal !== undefined) liftDefaultLimit(signal);
   return signal;
 }
 

@@ -21,7 +21,7 @@ import {
   encodePlainResult,
 } from "../../../src/wire/codecs/append-entries.ts";
 import { decodePlainBatch, encodePlainBatch } from "../../../src/wire/codecs/log-batch.ts";
-import { checkNumbers } from "../../../src/wire/method.ts";
+import { mangled, stockAnswer } from "./damaged-messages.ts";
 
 type Call = MethodDefinition<object, object>;
 
@@ -57,29 +57,6 @@ const response: fc.Arbitrary<AppendStreamResponse> = fc.record({
   }),
   failures: fc.constant([]),
 });
-
-/** Valid messages with a few bytes changed, cut off or added. */
-function mangled(encoded: fc.Arbitrary<Buffer>): fc.Arbitrary<Buffer> {
-  const change = fc.tuple(fc.nat(), fc.nat(255));
-  return fc
-    .tuple(encoded, fc.array(change, { maxLength: 3 }), fc.nat(3), fc.uint8Array({ maxLength: 4 }))
-    .map(([bytes, changes, cut, more]) => {
-      const copy = Buffer.from(bytes);
-      for (const [at, value] of changes) if (copy.length > 0) copy[at % copy.length] = value;
-      return Buffer.concat([copy.subarray(0, Math.max(0, copy.length - cut)), more]);
-    });
-}
-
-/** What protobufjs makes of the bytes, numbers checked; undefined where it refuses them. */
-function stockAnswer(decode: (bytes: Buffer) => object, bytes: Buffer): object | undefined {
-  try {
-    const message = decode(bytes);
-    checkNumbers(message);
-    return message;
-  } catch {
-    return undefined;
-  }
-}
 
 describe("a plain AppendStream request", () => {
   it("is encoded to the bytes of protobufjs, and decoded again", () => {

@@ -1,5 +1,6 @@
 import type { LogIndex, Offset, Term } from "./brand.ts";
 import { crc32At, crc32Short } from "./crc32.ts";
+import { keepHiddenClass } from "./hidden-classes.ts";
 import {
   ENCRYPTION_BYTES,
   KEY_ID_BYTES,
@@ -476,3 +477,5 @@ export class FrameBlock {
     return count === 0 ? this : new FrameBlock(this.bytes.subarray(this.start(count)));
   }
 }
+
+keepHiddenClass(new FrameBlock(new Uint8Array(0)));

@@ -5,6 +5,8 @@ import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
  * only for those that V8 reads at each collection. It reads `--max-semi-space-size` and
  * `--v8-pool-size` once, and may crash when its choice of threads changes (`--single-threaded-gc`).
  *
+ * docs/decisions/0023-a-node-sets-flags-of-v8.md weighs the risk.
+ *
  * No `MALLOC_*` variable is set: every node would need one, for a twentieth of its memory.
  */
 const YOUNG_GENERATION = /semi.space/;
@@ -39,15 +41,15 @@ const BUILT_IN_MODULES = [
 export function setV8Flags(): void {
   // After a flag has changed, V8 refuses the compiled code that Node has for its own modules.
   for (const name of BUILT_IN_MODULES) process.getBuiltinModule(name);
-  for (const [flag, unlessGiven] of V8_FLAGS) if (!isGiven(unlessGiven)) setFlagsFromString(flag);
+  for (const [flag, unlessGiven] of V8_FLAGS) if (!isGiven(unlessGiven)) setFlag(flag);
 }
 
 const MANY_LOGS = 16;
 const LARGE_YOUNG_BYTES = 8 << 20;
 const CHECK_EVERY_MS = 1000;
 
-/** Tunes V8's garbage collector to the number of logs and queue workers on this node. */
-export function fitHeap(countLogs: () => number, hasWorkers: () => boolean): void {
+/** Tunes V8's garbage collector to the number of logs, and to whether queues are at work. */
+export function fitHeap(countLogs: () => number, runsJobs: () => boolean): void {
   const [fitsYoung, fitsOld] = [!isGiven(YOUNG_GENERATION), !isGiven(HEAP_GROWTH)];
   const fitsMarking = !isGiven(MARKING);
   const fit = (): void => {
@@ -55,24 +57,24 @@ export function fitHeap(countLogs: () => number, hasWorkers: () => boolean): voi
     // Turn on incremental marking, because many logs make the heap large. Marking it in one pause
     // would stop a node with a CPU limit for longer than an election timeout. The flag is never
     // turned off again, because V8 may be in the middle of marking.
-    if (fitsMarking && hasManyLogs) setFlagsFromString("--incremental-marking");
+    if (fitsMarking && hasManyLogs) setFlag("--incremental-marking");
     const percent = hasManyLogs ? GROWTH_PERCENT.manyLogs : GROWTH_PERCENT.fewLogs;
-    if (fitsOld) setFlagsFromString(`--heap-growing-percent=${percent}`);
-    if (fitsYoung) fitYoungGeneration(hasManyLogs || hasWorkers());
+    if (fitsOld) setFlag(`--heap-growing-percent=${percent}`);
+    if (fitsYoung) fitYoungGeneration(hasManyLogs || runsJobs());
   };
   fit();
   setInterval(fit, CHECK_EVERY_MS).unref();
 }
 
 /**
- * Lets the young generation grow while the node has many logs or workers. In a small one, the
+ * Lets the young generation grow while the node has many logs or runs jobs. In a small one, the
  * objects that live from one append or job assignment to the next would survive collections. That
  * makes collections slow, and fills the old generation with garbage.
  */
 function fitYoungGeneration(isLarge: boolean): void {
   const wantedBytes = isLarge ? LARGE_YOUNG_BYTES : 0;
   const factor = Math.max(1, Math.round(wantedBytes / youngBytes()));
-  setFlagsFromString(`--semi-space-growth-factor=${factor}`);
+  setFlag(`--semi-space-growth-factor=${factor}`);
 }
 
 const OPTIMIZER = /\bopt\b|turbofan|jitless/;
@@ -91,10 +93,20 @@ let optimizeAgain: NodeJS.Timeout | undefined;
 export function pauseOptimizer(isPaused: boolean): void {
   if (isGiven(OPTIMIZER)) return;
   clearTimeout(optimizeAgain);
-  setFlagsFromString(isPaused ? "--no-turbofan" : "--turbofan");
+  setFlag(isPaused ? "--no-turbofan" : "--turbofan");
   if (!isPaused) return;
   if (!isGiven(YOUNG_GENERATION)) fitYoungGeneration(true);
   optimizeAgain = setTimeout(() => pauseOptimizer(false), MAX_UNOPTIMIZED_MS).unref();
+}
+
+/** The flag that is in effect for each name. The optimizer is on until a node pauses it. */
+const current = new Map([["turbofan", "--turbofan"]]);
+
+function setFlag(flag: string): void {
+  const name = flag.replaceAll(/^--(no-)?|=.*/g, "");
+  if (current.get(name) === flag || process.env["BALSA_V8_DEFAULTS"]) return;
+  current.set(name, flag);
+  setFlagsFromString(flag);
 }
 
 function youngBytes(): number {

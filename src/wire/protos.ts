@@ -1,6 +1,7 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Options } from "@grpc/proto-loader";
 import protobuf from "protobufjs/light.js";
+import { keepHiddenClass } from "../common/hidden-classes.ts";
 import type { CallName, MethodOf } from "./call-network.ts";
 import type { AdminService } from "./messages/admin-messages.ts";
 import {
@@ -15,6 +16,12 @@ import {
   encodePlainResponse,
 } from "./codecs/append-stream.ts";
 import { decodePlainBatch, encodePlainBatch } from "./codecs/log-batch.ts";
+import {
+  decodePlainJobs,
+  decodePlainOutcomes,
+  encodePlainJobs,
+  encodePlainOutcomes,
+} from "./codecs/work.ts";
 import type { LogService } from "./messages/log-messages.ts";
 import { checked, type Method } from "./method.ts";
 import type { RaftService } from "./messages/raft-messages.ts";
@@ -76,6 +83,9 @@ export function stockService(
   return calls;
 }
 
+keepHiddenClass(protobuf.Reader.create(Buffer.alloc(0)));
+keepHiddenClass(protobuf.Writer.create().uint32(0).bool(false).fork());
+
 function encode(type: protobuf.Type, message: object): Buffer {
   return type.encode(type.fromObject(message)).finish() as Buffer;
 }
@@ -97,17 +107,24 @@ let loadedRaft: RaftService | undefined;
 
 /** Returns the `Log` service, which clients call. Its schema is parsed on first use. */
 export function logService(): LogService {
-  loadedLog ??= withPlainAppends(
+  loadedLog ??= withPlainCodecs(
     loadService(LOG_PROTO, "balsa.log.v1.Log") as unknown as LogService,
   );
   return loadedLog;
 }
 
-/** The messages that travel for every append are encoded and decoded by hand. */
-function withPlainAppends(service: LogService): LogService {
-  const method = service.AppendStream;
+/** The messages that travel for every append or job are encoded and decoded by hand. */
+function withPlainCodecs(service: LogService): LogService {
+  const { AppendStream: method, Work: work } = service;
   return {
     ...service,
+    Work: {
+      ...work,
+      requestSerialize: (message) => encodePlainOutcomes(message) ?? work.requestSerialize(message),
+      requestDeserialize: (bytes) => decodePlainOutcomes(bytes) ?? work.requestDeserialize(bytes),
+      responseSerialize: (message) => encodePlainJobs(message) ?? work.responseSerialize(message),
+      responseDeserialize: (bytes) => decodePlainJobs(bytes) ?? work.responseDeserialize(bytes),
+    },
     AppendStream: {
       ...method,
       requestSerialize: (message) =>

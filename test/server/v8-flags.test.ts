@@ -37,3 +37,45 @@ describe("the flags of V8", () => {
     expect(await youngMebibytes(1, "--max-semi-space-size=8")).toBeGreaterThan(2);
   });
 });
+
+describe("a node that runs for some seconds", () => {
+  /** Each check of the heap finds the next number of logs. The script prints the flags it sets. */
+  const watching = `
+    import { syncBuiltinESMExports } from "node:module";
+    import v8 from "node:v8";
+    v8.setFlagsFromString = console.log;
+    v8.getHeapSpaceStatistics = () => [];
+    syncBuiltinESMExports();
+    let check;
+    globalThis.setInterval = (run) => ((check = run), { unref() {} });
+    const { fitHeap, pauseOptimizer, setV8Flags } = await import(${JSON.stringify(FLAGS)});
+    const logs = [1, 1, 1, 100, 100, 100, 1, 1];
+    setV8Flags();
+    fitHeap(() => logs.shift(), () => false);
+    for (const isPaused of [false, true, true, false, false]) pauseOptimizer(isPaused);
+    while (logs.length > 0) check();`;
+
+  async function flagsSetWith(env: object): Promise<string[]> {
+    const words = ["--input-type=module", "--eval", watching];
+    const { stdout } = await promisify(execFile)(process.execPath, words, { env });
+    return stdout.split("\n").slice(0, -1);
+  }
+
+  it("sets a flag only when its value changes", async () => {
+    expect(await flagsSetWith({})).toEqual([
+      "--semi-space-growth-factor=1",
+      "--no-incremental-marking",
+      "--heap-growing-percent=100",
+      "--no-allocation-site-pretenuring",
+      "--no-turbofan",
+      "--turbofan",
+      "--incremental-marking",
+      "--heap-growing-percent=25",
+      "--heap-growing-percent=100",
+    ]);
+  });
+
+  it("sets no flag at all with BALSA_V8_DEFAULTS", async () => {
+    expect(await flagsSetWith({ BALSA_V8_DEFAULTS: "1" })).toEqual([]);
+  });
+});

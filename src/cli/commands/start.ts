@@ -45,7 +45,7 @@ export const start = defineCommand({
     const { node } = running;
     fitHeap(
       () => node.logs().length,
-      () => node.logs().some((log) => log.recoveredReplica?.queues.hasWorkers),
+      () => node.logs().some((log) => log.recoveredReplica?.queues.runsJobs),
     );
     node.onManyStarting(pauseOptimizer);
 

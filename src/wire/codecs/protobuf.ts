@@ -1,4 +1,5 @@
 import { LogError } from "../../common/errors.ts";
+import { keepHiddenClass } from "../../common/hidden-classes.ts";
 
 /** The wire types of protobuf, without groups (3, 4), which are refused. */
 const WIRE_VARINT = 0;
@@ -143,6 +144,8 @@ export class ProtoReader {
     throw new LogError(this.#code, `not a record batch: ${what} (byte ${this.at})`);
   }
 }
+
+keepHiddenClass(new ProtoReader(new Uint8Array(0), 0, 0, "CORRUPT"));
 
 const TWO_28 = 0x1000_0000;
 

@@ -12,8 +12,8 @@ import type { JobSummary } from "./job-summary.ts";
 
 /** The queues of a log. Only the leader changes them. */
 export interface QueuesApi {
-  /** Whether a worker is connected to this node. */
-  readonly hasWorkers: boolean;
+  /** Whether a worker is connected to this node, or has jobs from any leader of this log. */
+  readonly runsJobs: boolean;
   /**
    * Adds a worker to a queue, and creates the queue if its name is new.
    * @throws LogError INVALID_ARGUMENT if the queue has other options, was deleted or does not fit

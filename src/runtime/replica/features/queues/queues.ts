@@ -103,7 +103,8 @@ export class Queues implements QueuesApi {
     return undefined;
   }
 
-  get hasWorkers(): boolean {
+  get runsJobs(): boolean {
+    if (this.#context.state.queues.all().some(({ jobs }) => jobs.held.size > 0)) return true;
     return [...this.#dispatchers.values()].some(({ pool }) => pool.connected().length > 0);
   }
 

@@ -52,6 +52,8 @@ export interface Round {
   readonly outcomes: ReadonlySet<ReportedOutcome>;
   /** The time at which the leader should plan again, because there may be something to do then. */
   readonly dueMs: number;
+  /** The objects that have planned this round. They are only there to be kept alive. */
+  readonly planners: readonly object[];
 }
 
 export function planRound(input: RoundInput): Round {
@@ -71,6 +73,7 @@ class RoundPlanner {
    * The jobs whose results wait for disk space. Their worker keeps them even if its lease expires.
    */
   readonly #unstored = new Set<number>();
+  readonly #planners: object[] = [this];
   #outcomeBytes = 0;
   #takenBack = 0;
   #opening: Opening;
@@ -103,8 +106,13 @@ class RoundPlanner {
     const assigner = new JobAssigner(workers, runningOn, health, nowMs);
     if (records !== undefined && !this.#queue.stopped) this.#dealFrom(records, assigner);
 
-    const outcomes = this.#outcomes;
-    return { results: this.#results, deal: this.#deal(assigner), outcomes, dueMs: this.#dueMs };
+    return {
+      results: this.#results,
+      deal: this.#deal(assigner),
+      outcomes: this.#outcomes,
+      dueMs: this.#dueMs,
+      planners: this.#planners,
+    };
   }
 
   /** Records the outcomes of a worker. Returns false if some must wait for the next round. */
@@ -219,6 +227,7 @@ class RoundPlanner {
 
     const opener = new JobOpener(input, records, this.#closed);
     const picker = new JobPicker(input, assigner, this.#closed);
+    this.#planners.push(opener, picker);
     picker.pick(opener);
     for (const job of picker.deadJobsToPark) this.#release({ ...unchanged(job), step: "park" });
 

@@ -5,7 +5,7 @@ import { seededRandom } from "../../src/common/ports.ts";
 import { raftConfig } from "./support/raft-config.ts";
 import { append, requestVote, Solo, vote } from "./support/solo.ts";
 
-/** Of two nodes that ask each other at once, the one with the smaller name wins. */
+/** Of two nodes that ask each other at once, the one with the larger name wins. */
 const BEFORE_N1 = ["n0", "n1", "n2"];
 
 /** It has asked for pre-votes in term 3, and n0 has not answered. */

@@ -44,7 +44,7 @@ export interface ClientContext extends Omit<ClientPorts, "network">, RetryContex
   /** Limits the concurrent reads of the client, over all its logs. */
   readonly readWindow: ReadWindow;
   /**
-   * The highest end of the log that this client has seen in acknowledgements and reads. A node
+   * The highest end of the log that this handle has seen in acknowledgements and reads. A node
    * answers a local read with `session: true` only when it has reached this offset.
    */
   seenEnd: number;

@@ -24,7 +24,7 @@ function preVoteOf(last: { index: number; term: number }, term = 3) {
 describe("a pre-candidate that is asked by another one", () => {
   const equal = { index: 2, term: 1 };
 
-  it("gives way to the smaller name if both ask for the same with equal logs", () => {
+  it("gives way to the larger name if both ask for the same with equal logs", () => {
     const solo = new Solo({ log: [1, 1], term: 2 });
     solo.timeOut();
     expect(solo.receive("n2", requestVote(3, "n2", equal, true))).toMatchObject([

@@ -1,7 +1,6 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { formatCount } from "../../src/cli/output/numbers.ts";
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { type Client, connect } from "../../src/index.ts";
 import { BALSA } from "./run-balsa.ts";
@@ -158,7 +157,7 @@ describe("append", () => {
     const from = await end();
     const acks = await single.balsa(["append", "--print-acks", "a", "b"]);
     expect(acks.stdout.toString()).toBe(`${from}\t1\n${from + 1}\t1\n`);
-    expect(acks.stderr).toContain(`offsets ${formatCount(from)} to ${formatCount(from + 1)}`);
+    expect(acks.stderr).toContain(`offsets ${from} to ${from + 1}`);
     const summary = await single.balsa(["append", "--json", "c"]);
     expect(JSON.parse(summary.stdout.toString())).toMatchObject({
       records: 1,

@@ -66,7 +66,7 @@ describe("a cluster that lost two of three disks", () => {
     const before = bytesIn(cluster.path("data/n1"));
     const plan = await cluster.balsa(["rescue", "data/n1"]);
     expect(plan).toMatchObject({ code: 3 });
-    expect(plan.stdout.toString()).toContain("with all records before offset 3 000");
+    expect(plan.stdout.toString()).toContain("with all records before offset 3000");
     const [, command = ""] = /balsa (rescue data\/n1 --cluster \w+)/.exec(plan.stderr) ?? [];
     const other = await cluster.balsa(["rescue", "data/n1", "--cluster", "0123456789"]);
     expect(other).toMatchObject({ code: 3 });

@@ -472,7 +472,7 @@ class AppendProgress {
 
   /**
    * Returns a line such as `1 000 000 records, 98.0 MB in 3.2 s (312 500 records/s), offsets 0 to
-   * 999 999`.
+   * 999999`.
    */
   line(): string {
     const { records, bytes, seconds, recordsPerSecond, firstOffset, lastOffset } = this.summary();
@@ -480,7 +480,7 @@ class AppendProgress {
       `${pluralize(records, "record")}, ${sizeText(bytes)} in ${seconds.toFixed(1)} s ` +
       `(${formatCount(recordsPerSecond)} records/s)`;
     if (firstOffset === null || lastOffset === null) return what;
-    if (records === 1) return `1 record, offset ${formatCount(firstOffset)}`;
-    return `${what}, offsets ${formatCount(firstOffset)} to ${formatCount(lastOffset)}`;
+    if (records === 1) return `1 record, offset ${firstOffset}`;
+    return `${what}, offsets ${firstOffset} to ${lastOffset}`;
   }
 }

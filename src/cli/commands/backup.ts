@@ -30,7 +30,7 @@ import {
 import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";
-import { pluralize, formatCount } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { printObject, printRows, printVerdicts } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
@@ -129,9 +129,9 @@ async function backUp(
   }
 }
 
-/** Returns a text such as `up to offset 40 000, copied from n2`. */
+/** Returns a text such as `up to offset 40000, copied from n2`. */
 function rangeText({ end, nodeId }: BackupLog): string {
-  return `up to offset ${formatCount(end.offset)}, copied from ${nodeId}`;
+  return `up to offset ${end.offset}, copied from ${nodeId}`;
 }
 
 /** Replaces the list of a log's files, which may be long, with their count and total size. */

@@ -44,7 +44,12 @@ const kafkaFlag = {
 
 const COLUMNS: readonly Column<ConsumerGroup>[] = [
   { header: "GROUP", value: ({ name }) => name ?? "(encrypted)" },
-  { header: "NEXT OFFSET", align: "right", value: ({ nextOffset }) => formatCount(nextOffset) },
+  {
+    header: "NEXT OFFSET",
+    align: "right",
+    value: ({ nextOffset }) => formatCount(nextOffset),
+    inTable: ({ nextOffset }) => nextOffset,
+  },
   { header: "LAG", align: "right", value: (group) => lagText(group, formatCount) },
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];
@@ -85,9 +90,10 @@ function columnsFor(
     ...ACTIVITY,
   ];
   return [
-    ...columns.map((column) => ({
+    ...columns.map(({ value, inTable = value, ...column }) => ({
       ...column,
-      value: (row: NonEmptyArray<ListedGroup>) => column.value(joinedPosition(row)),
+      value: (row: NonEmptyArray<ListedGroup>) => value(joinedPosition(row)),
+      inTable: (row: NonEmptyArray<ListedGroup>) => inTable(joinedPosition(row)),
     })),
     ...(rows.some((row) => row.length > 1) ? [PARTITIONS] : []),
   ];

@@ -11,6 +11,7 @@ const COLUMNS: readonly Column<NamedProducer>[] = [
     header: "LAST SEQUENCE",
     align: "right",
     value: ({ lastSequence }) => (lastSequence === undefined ? "-" : formatCount(lastSequence)),
+    inTable: ({ lastSequence }) => lastSequence ?? "-",
   },
   { header: "LAST USED", value: ({ usedTimestamp }) => new Date(usedTimestamp).toISOString() },
 ];

@@ -10,7 +10,7 @@ import type { CorruptEntry } from "../../storage/types.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { pluralize, formatCount } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { asTable, printObject, writeText } from "../output/output.ts";
 import { ask, say } from "../output/terminal.ts";
 import { requireDataDirectory } from "./repair.ts";
@@ -209,13 +209,13 @@ function namedLines(one: NamedLogPlan, directory: string): readonly string[] {
 }
 
 function keptText({ best, firstOffset, log, missing, remote }: LogChoice): string {
-  const from = firstOffset === 0 ? "" : `from offset ${formatCount(firstOffset)} and `;
+  const from = firstOffset === 0 ? "" : `from offset ${firstOffset} and `;
   const hasHoles =
     missing.length + best.log.corruptFiles.length > 0 ||
     log.unreadable.some(({ index }) => index < (log.cutAt?.index ?? Infinity));
   const which = hasHoles ? "only some of the" : "all";
   const proviso = remote === undefined ? "" : ", if the remote storage still has its part";
-  return `${which} records ${from}before offset ${formatCount(log.nextOffset)}${proviso}`;
+  return `${which} records ${from}before offset ${log.nextOffset}${proviso}`;
 }
 
 function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string): readonly string[] {
@@ -235,7 +235,7 @@ function corruptionLines({ best, cutRecords, log }: LogChoice, logText: string):
   }
   if (cutAt !== undefined) {
     lines.push(
-      `- LOST: ${pluralize(cutRecords, "record")} from offset ${formatCount(nextOffset)} on, ` +
+      `- LOST: ${pluralize(cutRecords, "record")} from offset ${nextOffset} on, ` +
         `because ${place(cutAt)}.`,
     );
   }

@@ -12,7 +12,6 @@ import { join } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { defineCommand } from "../command.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
-import { formatCount } from "../output/numbers.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 import { folderFlag, noBackup } from "./backup.ts";
@@ -204,8 +203,8 @@ function extentOf(log: PlannedLog): string {
   if (log.isYounger) return "empty: it was created after that time";
   if (backups.length === 0) return "without records";
   const from = `from ${backups.length === 1 ? "backup" : "the backups"} ${backups.join(", ")}`;
-  const start = firstOffset === 0 ? "" : `, beginning at offset ${formatCount(firstOffset)}`;
-  return `up to offset ${formatCount(nextOffset)} ${from}${start}`;
+  const start = firstOffset === 0 ? "" : `, beginning at offset ${firstOffset}`;
+  return `up to offset ${nextOffset} ${from}${start}`;
 }
 
 function endsEarly({ endsAtPoint, isLater }: PlannedLog): boolean {

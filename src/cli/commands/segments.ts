@@ -118,8 +118,8 @@ function summaryOf({ where, segments, live }: FoundSegments): readonly string[] 
 
 /** Names the first and the last offset, as `append` does. */
 function offsetsText(start: number, end: number): string {
-  if (end <= start) return `no records, the next offset is ${formatCount(end)}`;
-  return `offsets ${formatCount(start)} to ${formatCount(end - 1)}`;
+  if (end <= start) return `no records, the next offset is ${end}`;
+  return `offsets ${start} to ${end - 1}`;
 }
 
 function sizeOf(

@@ -1,6 +1,9 @@
 import { ageText } from "../../runtime/config/quantity.ts";
 
-/** Formats `1757680` as `1 757 680`. */
+/**
+ * Formats `1757680` as `1 757 680`. This is only for amounts. A number that names something, such
+ * as an offset, has no spaces, because users paste it.
+ */
 export function formatCount(value: number): string {
   return String(value).replace(/\B(?=(\d{3})+$)/g, " ");
 }

@@ -18,6 +18,8 @@ export interface Column<Row> {
    */
   readonly mayBeLong?: boolean;
   readonly value: (row: Row) => string | number;
+  /** The cell of the table, if it differs from the `value`, which scripts read by `-w simple`. */
+  readonly inTable?: (row: Row) => string | number;
 }
 
 /**
@@ -32,7 +34,9 @@ export async function printRows<Row>(
   if (format === "json") return write(`${JSON.stringify(rows, undefined, 2)}\n`);
   if (format === "ndjson") return write(rows.map((row) => `${JSON.stringify(row)}\n`).join(""));
   if (format === "table") return write(asTable(rows, columns));
-  return write(rows.map((row) => `${cellsOf(row, columns).join("\t")}\n`).join(""));
+  return write(
+    rows.map((row) => `${columns.map(({ value }) => String(value(row))).join("\t")}\n`).join(""),
+  );
 }
 
 /**
@@ -76,7 +80,9 @@ export function asTable<Row>(
   columns: readonly Column<Row>[],
   maxWidth = terminalWidth(),
 ): string {
-  const cells = rows.map((row) => cellsOf(row, columns).map(printable));
+  const cells = rows.map((row) =>
+    columns.map(({ value, inTable = value }) => printable(String(inTable(row)))),
+  );
   const lines = [columns.map(({ header }) => header), ...cells];
   const widths = columns.map(({ mayBeLong }, at) =>
     lines
@@ -126,10 +132,6 @@ function drawTable(
       return `${padded.join("  ").trimEnd()}\n`;
     })
     .join("");
-}
-
-function cellsOf<Row>(row: Row, columns: readonly Column<Row>[]): readonly string[] {
-  return columns.map(({ value }) => String(value(row)));
 }
 
 /** Checks each path, and prints its verdict before the next one is checked. */

@@ -71,7 +71,7 @@ function nextStep(
   if (code === "CLUSTER_MISMATCH") {
     return `${state}: continue after the last one that \`balsa tail -e\` shows now`;
   }
-  if (unknown === 0) return `${state}: continue with record ${formatCount(written + 1)}`;
+  if (unknown === 0) return `${state}: continue with record ${written + 1}`;
   const from = lastOffset === null ? "" : `-o ${lastOffset} `;
   return `${state}: continue after the last one that \`balsa tail ${from}-e\` shows`;
 }

@@ -23,6 +23,27 @@ describe("balsa lesson", () => {
     expect(listed).toMatchObject(COURSE.map((_, at) => ({ number: at + 1 })));
   });
 
+  it("lists the numbers of the manual, but not in the values for scripts", async () => {
+    const table = (await balsa(["lesson"])).stdout.toString();
+    const simple = (await balsa(["lesson", "-w", "simple"])).stdout.toString();
+
+    expect(table).toMatch(/^kill +3\. Kill/m);
+    expect(table).toMatch(/^stream +10b\. /m);
+    expect(simple).toMatch(/^kill\tKill/m);
+  });
+
+  it.each([
+    ["10", "power"],
+    ["10b", "stream"],
+    ["21", "stream"],
+  ])("takes %s for the lesson %s", async (number, id) => {
+    const { title } = COURSE.find((one) => one.id === id)!;
+
+    const { stderr } = await balsa(["lesson", number]);
+
+    expect(stderr).toContain(`"${title}" needs simulated nodes`);
+  });
+
   it("runs a lesson in simulated nodes, and gives the answer at the end", async () => {
     const { code, stdout } = await balsa(["lesson", "kill", "--sandbox"]);
     const text = stdout.toString();

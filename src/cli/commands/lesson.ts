@@ -27,7 +27,7 @@ export const lesson = defineCommand({
   positionals: {
     name: {
       complete: () => COURSE.map(({ id }) => id),
-      describe: "A lesson; default: list all",
+      describe: "The name or the number of a lesson; default: list all",
     },
   },
   flags: {
@@ -42,19 +42,20 @@ export const lesson = defineCommand({
     ["lesson", "the course"],
     ["lesson kill", "beside a running cluster"],
     ["lesson partition --sandbox", "without one"],
+    ["lesson 9 --sandbox", "by its number"],
   ],
   async run({ name, sandbox, procfile, writeOut }) {
     exitWhenReaderLeaves();
     if (name === undefined) {
       return printRows(writeOut, writeOut === "table" ? COURSE : BY_NUMBER, [
         { header: "NAME", value: ({ id }) => id },
-        { header: "LESSON", value: ({ title }) => title },
+        { header: "LESSON", value: ({ title }) => title, inTable: numberedTitle },
         { header: "MINUTES", align: "right", value: ({ minutes }) => minutes },
         { header: "NEEDS", value: ({ onRealNodes }) => (onRealNodes ? "" : "--sandbox") },
       ]);
     }
 
-    const chosen = COURSE.find(({ id }) => id === name);
+    const chosen = COURSE.find(({ id, label, number }) => [id, label, `${number}`].includes(name));
     if (chosen === undefined) {
       const guess = nearest(
         name,
@@ -81,6 +82,11 @@ export const lesson = defineCommand({
   },
 });
 
+/** Returns the title as the web UI and the manual have it. */
+function numberedTitle({ number, label = `${number}`, title }: Lesson): string {
+  return `${label}. ${title}`;
+}
+
 /** The real or simulated nodes of a lesson, and their recorded history. */
 interface LessonNodes {
   readonly areReal: boolean;
@@ -101,8 +107,9 @@ interface LessonNodes {
 const TOGETHER_MS = 700;
 
 async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
-  const { title, minutes, text, question, steps } = chosen;
-  await print(`${title} (${minutes} minutes)`, "", text, "", `Before you begin: ${question.text}`);
+  const { minutes, text, question, steps } = chosen;
+  await print(`${numberedTitle(chosen)} (${minutes} minutes)`);
+  await print("", text, "", `Before you begin: ${question.text}`);
   for (const [at, choice] of question.choices.entries()) await print(`  ${at + 1}  ${choice}`);
   const guess = await ask(`Your answer, 1 to ${question.choices.length}: `);
 

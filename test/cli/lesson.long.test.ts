@@ -49,7 +49,10 @@ describe("balsa lesson", () => {
     const text = stdout.toString();
     expect(code).toBe(0);
     expect(countOf("✓ done", text)).toBe(STEPS_OF_KILL);
-    expect(text.indexOf("The answer: They all stay")).toBeGreaterThan(text.lastIndexOf("✓ done"));
+    expect(text.trimEnd().split("\n\n").slice(-2)).toEqual([
+      expect.stringContaining("The answer: They all stay"),
+      "The next lesson: balsa lesson majority --sandbox",
+    ]);
   });
 
   it("explains a lesson that does not exist, and one that needs simulated nodes", async () => {

@@ -157,11 +157,9 @@ async function teach(chosen: Lesson, nodes: LessonNodes): Promise<void> {
   await print("", `The next lesson: balsa lesson ${next.id}${flag}`);
 }
 
-/** Prints the answer to the lesson's question, and where to read more. */
+/** Prints the background of the lesson, and last the answer to its question. */
 async function explain(chosen: Lesson, isRight: boolean): Promise<void> {
   const { question, raft, balsa, sources, guide } = chosen;
-  const verdict = isRight ? "You were right" : "The answer";
-  await print("", question.text, `${verdict}: ${question.choices[question.answer]}.`, question.why);
   await print("", `Raft: ${raft}`, "", `Balsa's choice: ${balsa}`);
   await print("", "The source that decides it:");
   for (const { file, section } of sources) {
@@ -170,6 +168,9 @@ async function explain(chosen: Lesson, isRight: boolean): Promise<void> {
     );
   }
   if (guide !== undefined) await print("", `Read more in ${guide}`);
+
+  const verdict = isRight ? "You were right" : "The answer";
+  await print("", question.text, `${verdict}: ${question.choices[question.answer]}.`, question.why);
 }
 
 /**

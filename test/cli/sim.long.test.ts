@@ -49,6 +49,31 @@ describe("balsa sim", () => {
     expect(rest).toHaveProperty("cpuSeconds");
   });
 
+  it.each([
+    [`search --seeds 1 --workers 1 ${SMALL.join(" ")}`, "1 seeds, 0 violations"],
+    ["matrix --only 0 --jobs 1", "1 cells, 0 failures"],
+  ])("ends `%s` with its verdict", async (line, counts) => {
+    const lines = text(await balsa(["sim", ...line.split(" ")])).split("\n");
+
+    expect(lines.at(-2)).toBe(`${counts}: every checked promise was kept`);
+  });
+
+  it("ends a failed matrix with the command that repeats one cell", async () => {
+    const env = { NODE_OPTIONS: `--require "${join(import.meta.dirname, "failing-cells.cjs")}"` };
+
+    const matrix = await balsa(["sim", "matrix", "--only", "0,8", "--jobs", "1"], { env });
+
+    expect(matrix.code).toBe(10);
+    expect(text(matrix)).toMatch(/\n2 cells, 1 failures\n$/);
+    expect(matrix.stderr).toMatch(/again: balsa sim matrix --variant active --only 8\n$/);
+  });
+
+  it("claims no kept promise after a search that has checked nothing", async () => {
+    const search = await balsa(["sim", "search", "--seeds", "0", "--workers", "1"]);
+
+    expect(text(search)).toMatch(/\n0 seeds, 0 violations\n$/);
+  });
+
   it("ends a search with Ctrl-C, and prints what it has found until then", async () => {
     const words = ["sim", "search", "--seeds", "100000", "--workers", "1", ...SMALL, "--json"];
     const search = new RunningBalsa(words);

@@ -76,6 +76,7 @@ export const matrix = defineCommand({
     if (total === 0) throw invalidValue("--only", "there is no such cell");
 
     const reportProgress = progressReporter();
+    const firstFailed = new Map<CellKind, number | undefined>();
     let done = 0;
     // An uncaught exception ends its worker, which also ends the command.
     const next = batches.values();
@@ -86,6 +87,8 @@ export const matrix = defineCommand({
         for (const batch of next) {
           const answer = await ask(batch);
           results.get(batch.kind)?.push(...answer.results);
+          const failed = batch.numbers.find((_, at) => answer.results[at]?.failure !== undefined);
+          firstFailed.set(batch.kind, firstFailed.get(batch.kind) ?? failed);
           done += answer.results.length;
           reportProgress(`${done} of ${total} cells`);
         }
@@ -107,15 +110,18 @@ export const matrix = defineCommand({
     const byKind = Object.fromEntries(counts.map(({ kind, count }) => [kind, count]));
     const object = { ...(more.length === 0 ? first?.count : byKind), cpuSeconds };
     const lines = counts.flatMap(({ kind, count }) => linesOf(kind, count));
-    await printResult(writeOut, object, [...lines, `${cpuSeconds.toFixed(1)} s of CPU`].join("\n"));
+    const failures = counts.flatMap(({ count }) => count.failures).length;
+    const kept = failures === 0 ? ": every checked promise was kept" : "";
+    lines.push(`${cpuSeconds.toFixed(1)} s of CPU`, `${total} cells, ${failures} failures${kept}`);
+    await printResult(writeOut, object, lines.join("\n"));
 
-    for (const { flags, count } of counts) {
+    for (const { kind, flags, count } of counts) {
       if (count.failures[0] !== undefined) {
         throw violated({
           check: "storage faults",
           name: "storage-faults",
           message: count.failures[0],
-          replay: `balsa sim matrix ${flags}`,
+          replay: `balsa sim matrix ${flags} --only ${firstFailed.get(kind)}`,
         });
       }
     }

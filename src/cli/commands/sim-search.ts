@@ -23,8 +23,8 @@ const BATCH = 4;
 
 export const search = defineCommand({
   details:
-    "Prints at the end: violations, faults, how often they struck after each kind of past, and\n" +
-    "the rare states that were reached or not. With --json the last line is one object. Exit\n" +
+    "Prints the faults, how often they struck after each kind of past, the rare states that\n" +
+    "were reached or not, and last the verdict. With --json the last line is one object. Exit\n" +
     "code 10 when a violation was found, 9 when no simulation had anything to check. Ctrl-C\n" +
     "ends the search early.",
   flags: {
@@ -109,12 +109,10 @@ function textOf(
   never: readonly string[],
   cpuSeconds: number,
 ): string {
-  const { seeds, violations, unknown, simulatedSeconds, acknowledged, reads } = summary;
+  const { simulatedSeconds, acknowledged, reads } = summary;
   const { faults, rareStates, failures, halts, unchecked } = summary;
   const injected = Object.values(faults).reduce((sum, times) => sum + times, 0);
   return [
-    `${seeds} seeds, ${violations} violations` +
-      (unknown === 0 ? "" : `, ${unknown} with nothing to check`),
     `  simulated   ${Math.round(simulatedSeconds)} s in ${cpuSeconds.toFixed(1)} s of CPU ` +
       `(${Math.round(simulatedSeconds / cpuSeconds)} x real time)`,
     `  operations  ${acknowledged} acknowledged appends, ${reads} answered reads`,
@@ -129,7 +127,14 @@ function textOf(
     ...failures.map(
       ({ name, message, replay }) => `  VIOLATION   ${name}: ${message}\n    ${replay}`,
     ),
+    verdictOf(summary),
   ].join("\n");
+}
+
+function verdictOf({ seeds, unknown, violations }: Summary): string {
+  const unchecked = unknown === 0 ? "" : `, ${unknown} with nothing to check`;
+  const kept = violations === 0 && unknown < seeds ? ": every checked promise was kept" : "";
+  return `${seeds} seeds, ${violations} violations${unchecked}${kept}`;
 }
 
 function tableLines(rows: Table): readonly string[] {

@@ -211,10 +211,11 @@ function commandText({ durationMs, how, passed }: CommandReport): string {
   return `${passed ? "passed" : "FAILED"}: it ${how} after ${seconds(durationMs)}`;
 }
 
-function appendsOf({ acknowledged, failed, unknown, records }: ChaosReport): string {
+function appendsOf({ acknowledged, command, failed, unknown, records }: ChaosReport): string {
+  const log = command === null ? "the log" : `the log ${MAIN_LOG}`;
   return (
     `${formatCount(acknowledged)} acknowledged, ${formatCount(failed)} failed, ` +
-    `${formatCount(unknown)} unknown; ${formatCount(records)} records in the log`
+    `${formatCount(unknown)} unknown; ${formatCount(records)} records in ${log}`
   );
 }
 

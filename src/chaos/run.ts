@@ -153,7 +153,7 @@ async function readAndJudge(
   const trace = (await cluster.trace()).filter(({ logId }) => logId === undefined);
   const record: RunRecord = { ...read, trace, faults, namedLogs: named?.record };
 
-  log(`judging ${record.appends.length} appends and ${record.reads.length} reads`);
+  log("judging the history");
   const { violations, skipped } = judgePipeline(record, judge(record));
   const verdict = { violations: [...violations, ...unexplainedExits(cluster, record)], skipped };
 

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ChaosCluster } from "../../src/chaos/cluster.ts";
 import type { RunHistory } from "../../src/chaos/history.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import type { ChaosReport } from "../../src/chaos/report.ts";
+import { type ChaosReport, reportText } from "../../src/chaos/report.ts";
 import { judgeUnderLoad } from "../../src/chaos/run.ts";
 import { copyDataDirectory } from "../support/copy-data-directory.ts";
 import { balsa, RunningBalsa } from "../cli/run-balsa.ts";
@@ -145,6 +145,8 @@ describe("balsa chaos run", () => {
       kept: expect.stringContaining(scratch),
     });
     expect(processesOfScratch()).toEqual([]);
+    expect(stderr).toContain(" judging the history\n");
+    expect(reportText(reportIn(stdout))).toMatch(/^appends .* records in the log chaos-main$/m);
   });
 
   it.each([

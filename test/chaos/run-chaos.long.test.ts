@@ -147,6 +147,10 @@ describe("balsa chaos run", () => {
     expect(processesOfScratch()).toEqual([]);
     expect(stderr).toContain(" judging the history\n");
     expect(reportText(reportIn(stdout))).toMatch(/^appends .* records in the log chaos-main$/m);
+
+    const { error } = JSON.parse(stderr.trimEnd().split("\n").at(-1) ?? "");
+    expect(error.hint).toContain("run leader-kills --seed 1 --own --duration 3s -- sh -c 'sh -c");
+    expect(error.hint).toMatch(/ sh 007 1e3 'a \$b' --help$/);
   });
 
   it.each([

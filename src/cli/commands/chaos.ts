@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDurable } from "../../common/system-durable-file.ts";
-import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
+import { formatDuration, parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
 import type { ChaosCluster } from "../../chaos/cluster.ts";
 import type { ChaosReport, CommandReport } from "../../chaos/report.ts";
 import type { ChaosOptions, ChaosResult } from "../../chaos/run.ts";
@@ -11,6 +11,7 @@ import { badUsage, defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
 import { printObject, printRows } from "../output/output.ts";
+import { shellWord } from "../output/shell-path.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";
@@ -115,7 +116,16 @@ export const run = defineCommand({
     }
 
     await printObject(writeOut, report, reportText(report));
-    requirePassed(report);
+
+    const flags = [
+      ...(own ? ["--own"] : []),
+      ...(own || procfile === procfileFlag.procfile.default ? [] : ["--procfile", procfile]),
+      ...(args.duration === undefined ? [] : ["--duration", formatDuration(args.duration)]),
+      ...(timeoutMs === undefined ? [] : ["--timeout", formatDuration(timeoutMs)]),
+      ...(words === undefined ? [] : ["--", ...words]),
+    ];
+    const line = [args.scenario, "--seed", String(seed), ...flags].map(shellWord).join(" ");
+    requirePassed(report, `a similar run: balsa chaos run ${line}`);
   },
 });
 
@@ -293,9 +303,10 @@ function keptDirectory(keep: string | undefined): string {
 }
 
 /**
+ * @param repeat the last line of the hint
  * @throws Failure if a guarantee was violated, the tested program failed, or a check could not run
  */
-function requirePassed(report: ChaosReport): void {
+function requirePassed(report: ChaosReport, repeat: string): void {
   const [first] = report.violations;
   // If a guarantee was violated, that is reported instead of the tested program's failure, because
   // the violation may have caused the failure.
@@ -305,7 +316,7 @@ function requirePassed(report: ChaosReport): void {
       timedOut ? EXIT.timeout : EXIT.error,
       timedOut ? "TIMEOUT" : "COMMAND_FAILED",
       `the command ${how}`,
-      `the data and the output of the nodes are in ${report.kept}`,
+      `the data and the output of the nodes are in ${report.kept}\n${repeat}`,
     );
   }
 
@@ -317,7 +328,7 @@ function requirePassed(report: ChaosReport): void {
     EXIT.invariant,
     "INVARIANT",
     `a promise was broken: ${first.name}: ${first.message}${more}`,
-    `everything is in ${report.kept}`,
+    `everything is in ${report.kept}\n${repeat}`,
   );
 }
 

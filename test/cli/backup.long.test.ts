@@ -105,7 +105,8 @@ describe("a cluster that is backed up while clients append", () => {
   });
 
   it("has a backup that verify reports as corrupt after one flipped byte", async () => {
-    await succeed(["backup", "verify", "store"]);
+    const { stdout } = await succeed(["backup", "verify", "store"]);
+    expect(stdout.toString()).toMatch(/\nverdict: ok\n$/);
     const files = cluster.path("store", "files");
     const path = join(files, readdirSync(files)[1] ?? "");
     const bytes = readFileSync(path);

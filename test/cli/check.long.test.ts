@@ -425,6 +425,15 @@ describe("balsa check", () => {
     expect(await single.balsa(["check", "--stop", "n9"])).toMatchObject({ code: 3 });
   });
 
+  it("ends its table with the verdict, but adds no line to -w simple", async () => {
+    const linesOf = async (...flags: string[]) =>
+      (await single.balsa(["check", ...flags])).stdout.toString().trimEnd().split("\n");
+
+    expect((await linesOf()).at(-1)).toBe("the cluster is healthy");
+    expect((await linesOf("--stop", "n1")).at(-1)).toBe("do NOT stop n1");
+    expect(await linesOf("-w", "simple")).toHaveLength(OF_EVERY_CLUSTER.length);
+  });
+
   it("prints a line with performance data for Nagios, and has its exit codes", async () => {
     const well = await single.balsa(["check", "--format", "nagios"]);
     expect(well.code).toBe(0);
@@ -458,6 +467,9 @@ it("says what a node waits for before the cluster bootstrap", async () => {
   const { code, stdout } = await balsa(["check", "--endpoints", address]);
   expect([code, stdout.toString()]).toEqual([5, expect.stringContaining("n1 does not take part")]);
   expect(stdout.toString()).not.toContain("rescue");
+  expect(stdout.toString()).toMatch(
+    /\nthe cluster did NOT pass these checks: leader, members.*\n$/,
+  );
 });
 
 describe("the checks with named logs", () => {

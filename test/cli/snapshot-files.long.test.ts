@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
@@ -45,6 +45,15 @@ async function rowsOf(...words: readonly string[]): Promise<readonly Record<stri
 }
 
 describe("verify", () => {
+  it.each(["verify", "snapshot verify"])("ends `%s` with a verdict on all paths", async (line) => {
+    cpSync(at("data"), at("copy"), { recursive: true });
+    const words = [...line.split(" "), at("data"), at("copy")];
+
+    const [table, simple] = [await balsa(words), await balsa([...words, "-w", "simple"])];
+
+    expect(table.stdout.toString()).toBe(`${simple.stdout.toString()}verdict: ok\n`);
+  });
+
   it("counts checkpoints and compacted files", async () => {
     const { code, stdout } = await balsa(["verify", at("data")]);
     expect(code).toBe(0);

@@ -31,7 +31,7 @@ import { localNodeNames, resolveEndpoints } from "../connection/endpoints.ts";
 import { badUsage, defineCommand, integer } from "../command.ts";
 import { corruptionFound, EXIT, Failure, invalidValue } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
-import { printObject, printRows, printVerdicts } from "../output/output.ts";
+import { printConclusion, printObject, printRows, printVerdicts } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
 export const folderFlag = {
@@ -231,6 +231,7 @@ export const verify = defineCommand({
     const lacksLog = backups.some(({ missing }) => missing !== undefined);
     if (all.length > 0) throw corruptionFound(lacksLog ? "incomplete" : "corrupt", all, hint);
     if (ids.length === 0) throw noBackup(folder);
+    if (ids.length > 1) await printConclusion(writeOut, "verdict: ok");
   },
 });
 

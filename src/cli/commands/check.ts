@@ -1,9 +1,9 @@
 import { clusterFlags } from "../connection/cluster-client.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
-import { printRows, writeText } from "../output/output.ts";
+import { printConclusion, printRows, writeText } from "../output/output.ts";
 import { findings } from "../health/checks.ts";
-import { isFault, findingText } from "../health/finding.ts";
+import { isFault, findingText, type NamedFinding } from "../health/finding.ts";
 import { asNagiosPlugin } from "../health/nagios.ts";
 
 export const check = defineCommand({
@@ -41,6 +41,16 @@ export const check = defineCommand({
       { header: "RESULT", value: ({ level }) => level },
       { header: "WHAT", value: findingText },
     ]);
+    await printConclusion(writeOut, verdictOf(found, stop));
     if (found.some(isFault)) process.exitCode = EXIT.unhealthy;
   },
 });
+
+function verdictOf(found: readonly NamedFinding[], stop: string | undefined): string {
+  const failed = new Set(found.filter(isFault).map(({ name }) => name));
+  if (stop !== undefined) return failed.size > 0 ? `do NOT stop ${stop}` : `${stop} may be stopped`;
+  if (failed.size > 0) return `the cluster did NOT pass these checks: ${[...failed].join(", ")}`;
+
+  const hasWarnings = found.some(({ level }) => level !== "ok");
+  return `the cluster is healthy${hasWarnings ? ", if the warnings above are intended" : ""}`;
+}

@@ -14,7 +14,13 @@ import { sizeText } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import { chosenLog, logFlag } from "../arguments/log-flag.ts";
 import { pluralize, formatCount, transferText } from "../output/numbers.ts";
-import { printObject, printOfTopic, printRows, printVerdicts } from "../output/output.ts";
+import {
+  printConclusion,
+  printObject,
+  printOfTopic,
+  printRows,
+  printVerdicts,
+} from "../output/output.ts";
 import { isPath, whereFlag } from "../directories/segment-view.ts";
 import { replacedUpTo, stillKeptText, triggeredText } from "../output/snapshot-text.ts";
 import { SETTING_NAMES, valueText } from "../settings/settings-text.ts";
@@ -243,6 +249,7 @@ export const verify = defineCommand({
     const all = await printVerdicts(writeOut, paths, check, textOf);
     const corrupt = all.flatMap(({ damaged }) => damaged.map(({ file }) => file));
     if (corrupt.length > 0) throw corruptionFound("corruption", corrupt, NEXT);
+    if (all.length > 1) await printConclusion(writeOut, "verdict: ok");
   },
 });
 

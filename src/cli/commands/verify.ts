@@ -29,7 +29,7 @@ import { type LogPlace, logsIn, onlyLogFlag } from "../directories/directory-log
 import { isOnlyMember, stateIn } from "../directories/directory-state.ts";
 import { corruptionFound } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
-import { printVerdicts } from "../output/output.ts";
+import { printConclusion, printVerdicts } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
 export const verify = defineCommand({
@@ -81,6 +81,10 @@ export const verify = defineCommand({
     const places = [...new Set(corrupt.map(placeOf))];
     if (next !== undefined) {
       throw corruptionFound(messageAbout(first?.log, "corruption"), places, next);
+    }
+
+    if (all.length > 1 || all.some((one) => remoteText(one, remote !== undefined) !== "")) {
+      await printConclusion(writeOut, "verdict: ok");
     }
   },
 });

@@ -152,6 +152,11 @@ export async function printVerdicts<Verdict>(
   return verdicts;
 }
 
+/** Ends a report for people with its verdict. The formats for scripts get no such line. */
+export async function printConclusion(format: OutputFormat, text: string): Promise<void> {
+  if (format === "table") await writeText(`${text}\n`);
+}
+
 /** Prints one object as JSON, or prints `text` if the format is for people. */
 export async function printObject(
   format: OutputFormat,

@@ -137,7 +137,7 @@ function hintOf(error: LogError): string | undefined {
   }
   if (error.code === "UNAVAILABLE") return "`balsa status` shows which nodes answer";
   if (error.code === "NO_QUORUM" || error.code === "NOT_LEADER") {
-    return "a majority of the nodes must be up: `balsa status`";
+    return "a majority of the nodes must be up and reach each other: `balsa status`";
   }
   return undefined;
 }

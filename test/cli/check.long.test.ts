@@ -86,6 +86,24 @@ describe("the advice for a node that does not answer", () => {
   });
 });
 
+describe("the advice while no node leads", () => {
+  const advice = (down: readonly string[], n2: Partial<WireNodeStatus> = {}) =>
+    CHECKS["leader"](cluster({ down, status: { n1: { role: "preCandidate" }, n2 } }))[0].fix;
+
+  it("asks for a majority only if none is up", () => {
+    expect(advice(["n2", "n3"])).toMatch(/^start n2 and n3: a majority of the voters must be up/);
+    expect(advice(["n3"])).toMatch(/^a majority is up \(n1 and n2\), .*`balsa why leader n1`$/);
+  });
+
+  it("names a node that is up without a vote, if its vote is needed", () => {
+    const waiting = { role: "waiting", waiting: "it reads its log" };
+
+    expect(advice(["n3"], waiting)).toMatch(/up, but n2 does not vote: it reads its log$/);
+    expect(advice(["n3"], { role: "nonVoter" })).toMatch(/n2 does not vote: its disk is not/);
+    expect(advice([], waiting)).toMatch(/^a majority is up \(n1 and n3\)/);
+  });
+});
+
 /** The omitted checks need a program's state, a group with a problem, an access file or a port. */
 const OF_EVERY_CLUSTER = Object.keys(CHECKS).filter(
   (name) => !["state", "groups", "queues", "access", "kafka"].includes(name),

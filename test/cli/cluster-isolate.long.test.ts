@@ -77,6 +77,21 @@ describe("balsa cluster isolate", () => {
     expect(proxiesOf(cluster)).toEqual([]);
   });
 
+  it("leaves a majority up without a leader, which the status says", async () => {
+    await using cluster = await TemporaryCluster.create();
+    await run(cluster, "cluster up -d --proxies");
+    await run(cluster, "cluster kill n3");
+    await run(cluster, "cluster isolate n1");
+
+    let stderr = "";
+    await eventually("two nodes are up, and none leads", async () => {
+      const status = await cluster.balsa(["status"]);
+      stderr = status.stderr;
+      return status.stdout.includes("LEADER none  UP 2/3");
+    });
+    expect(stderr).toContain("no node leads\n  a majority is up (n1 and n2), but");
+  });
+
   it("cuts off a log's leader until healed, and the data starts without proxies", async () => {
     await using cluster = await TemporaryCluster.create();
     const { page } = JSON.parse(await run(cluster, "cluster up -d --proxies --json"));

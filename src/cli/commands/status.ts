@@ -7,7 +7,7 @@ import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
 import { throwIfLost } from "../../wire/answers/lost-log.ts";
 import type { WireListedLog, WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { leaderOf } from "../connection/cluster-client.ts";
+import { leaderOf, whyNoneIsElected } from "../connection/cluster-client.ts";
 import {
   askLogs,
   type LogCommandArguments,
@@ -67,7 +67,7 @@ export const status = defineCommand({
         EXIT.noQuorum,
         "NO_QUORUM",
         "no node leads",
-        "a majority of the nodes must be up and reach each other",
+        whyNoneIsElected(nodes) ?? "a majority of the nodes must be up and reach each other",
       );
     }
   },

@@ -1,6 +1,7 @@
 import type { BalsaClient } from "../../client/index.ts";
 import type { UsageWarnings } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
+import { joinNames } from "../../common/event-text.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
@@ -105,7 +106,7 @@ async function explained(
     const message = `no node leads: ${up.join(", ")} of ${nodes.length} up`;
     const voters = nodes.filter(({ role }) => role !== "learner").map(({ nodeId }) => nodeId);
     return new LogError("NO_QUORUM", message, {
-      hint: `${majorityOf(voters)} of ${voters.length} must be up`,
+      hint: whyNoneIsElected(nodes) ?? `${majorityOf(voters)} of ${voters.length} must be up`,
       cause: thrown,
     });
   } catch (reason) {
@@ -140,4 +141,25 @@ export async function addressOfNode(
   confirmUnlisted(nodes, node);
   const names = nodes.map(({ nodeId }) => nodeId).join(", ");
   throw invalidValue(flag, `there is no node "${node}"`, `nodes: ${names}`);
+}
+
+/** Explains why no node leads although a majority is up. Returns undefined if too few are up. */
+export function whyNoneIsElected(nodes: readonly WireNodeStatus[]): string | undefined {
+  const voters = nodes.filter(({ role }) => role !== "learner");
+  const needed = majorityOf(voters.map(({ nodeId }) => nodeId));
+  const up = voters.filter(({ role }) => role !== "down");
+  if (up.length < needed) return undefined;
+
+  const absent = up.filter(({ role }) => role === "waiting" || role === "nonVoter");
+  const [first] = absent;
+  if (first !== undefined && up.length - absent.length < needed) {
+    const why = first.waiting || "its disk is not the one that the cluster knows";
+    return `a majority is up, but ${first.nodeId} does not vote: ${why}`;
+  }
+
+  const voting = up.filter((node) => !absent.includes(node)).map(({ nodeId }) => nodeId);
+  return (
+    `a majority is up (${joinNames(voting)}), but has elected no leader yet; ` +
+    `if that lasts, run \`balsa why leader ${voting[0]}\``
+  );
 }

@@ -6,7 +6,7 @@ import { ageText } from "../../runtime/config/quantity.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/observers/readiness.ts";
 import { isSuperseded, replaceOldCopy } from "../../wire/answers/superseded.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
+import { type ClusterArguments, leaderOf, whyNoneIsElected } from "../connection/cluster-client.ts";
 import { formatCount } from "../output/numbers.ts";
 import {
   type Check,
@@ -60,7 +60,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
 
       // So many voters have lost their disks that the others can never elect a leader.
       const isLost = forgot.length > 0 && voters.length - forgot.length < majorityOf(voters);
-      return [critical("no node leads", isLost ? RESCUE : fix)];
+      return [critical("no node leads", isLost ? RESCUE : (whyNoneIsElected(nodes) ?? fix))];
     }
 
     const leads = `${leader.nodeId} leads term ${leader.term}`;

@@ -499,7 +499,7 @@ export class NodeActions {
       "NO_QUORUM",
       messageAbout(log, "no node leads at the moment"),
       isolated.length === 0
-        ? "a majority must be up: `balsa cluster status`"
+        ? "`balsa status` says why"
         : `a majority must be connected: \`balsa cluster heal\` reconnects ${isolated.join(", ")}`,
     );
   }

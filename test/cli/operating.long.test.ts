@@ -54,20 +54,20 @@ describe("a log larger than its retention", () => {
     const held = await segments();
     expect(held.at(-1)).toMatchObject({ state: "active", reason: "active" });
     expect(held[0]).toMatchObject({ state: "sealed", reason: "retained" });
-    expect(held[0]?.explanation).toMatch(/^retention.bytes keeps 64 KiB, [\d.]+ KiB are newer$/);
+    expect(held[0]?.explanation).toMatch(/ still [\d.]+ \w+ short of retention.bytes \(64 KiB\)$/);
   });
 
   it("is listed with the reasons, and with a summary on stderr", async () => {
     const { stdout, stderr } = await single.balsa(["segments", "list"]);
     expect(stdout.toString()).toMatch(/^ *BASE +NEXT +RECORDS .* WHY +GOES +FILE\n/);
     expect(stderr).toMatch(/^n1: \d+ segments, [\d.]+ kB, offsets \d+ to 1999\n/);
-    expect(stderr).toContain("kept by: retained: retention.bytes keeps 64 KiB");
+    expect(stderr).toMatch(/\nsegment \d+ is kept: the newer segments are still .*KiB\)\n$/);
   });
 
   it("shows why a segment is kept, or that it was deleted", async () => {
     const [first] = await segments();
     const { stdout } = await single.balsa(["segments", "info", String(first?.baseOffset)]);
-    expect(stdout.toString()).toMatch(/\nwhy +retained: retention\.bytes keeps 64 KiB/);
+    expect(stdout.toString()).toMatch(/\nwhy +retained: .* retention\.bytes \(64 KiB\)/);
     const gone = await single.balsa(["segments", "info", "0"]);
     expect(gone).toMatchObject({ code: 3 });
     expect(gone.stderr).toContain("0 was deleted: the log starts at");

@@ -110,8 +110,8 @@ function summaryOf({ where, segments, live }: FoundSegments): readonly string[] 
   if (deleted.length > 0) lines.push(`being deleted: ${count(deleted)}`);
 
   const kept = segments.find(({ reason }) => reason !== "goes next" && reason !== "active");
-  if (kept?.reason !== undefined) {
-    lines.push(`kept by: ${kept.reason}: ${kept.explanation} (segment ${kept.baseOffset})`);
+  if (kept?.explanation !== undefined) {
+    lines.push(`segment ${kept.baseOffset} is kept: ${kept.explanation}`);
   }
   return lines;
 }

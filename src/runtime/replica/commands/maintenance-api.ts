@@ -98,7 +98,7 @@ export type SegmentReason = (typeof SEGMENT_REASONS)[number];
 export interface SegmentRetention {
   readonly segment: SegmentStatus;
   readonly reason: SegmentReason;
-  /** One sentence with the numbers, such as `retention.bytes keeps 8 MiB, 3.1 MiB are newer`. */
+  /** One sentence for people, with the numbers of the reason that decides. */
   readonly explanation: string;
   /** The time at which the segment will expire by age. Undefined if that is not known. */
   readonly goesAtWallMs: number | undefined;

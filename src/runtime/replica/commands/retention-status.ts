@@ -33,6 +33,7 @@ export interface RetentionStatusInput extends RetentionInput {
 type Why = readonly [SegmentReason, string];
 
 const TRIMMED: Why = ["goes next", "it is below the log start"];
+const OLDER_FIRST = "an older segment must be deleted first";
 
 /** Explains for every segment, compacted ones first, why it exists and when it will be deleted. */
 export function retentionStatusOf(
@@ -183,38 +184,50 @@ function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStat
   }
   if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
 
-  const { retentionBytes, retentionMs } = settings;
-  const reasons: string[] = [];
-  if (retentionBytes !== undefined) {
-    const newer = survey.newerBytes.get(segment) ?? survey.retainedBytes;
-    reasons.push(
-      `retention.bytes keeps ${bytesText(retentionBytes)}, ${bytesText(newer)} are newer`,
-    );
-  }
-  if (retentionMs !== undefined) reasons.push(ageReason(input, segment, retentionMs));
+  return ["retained", nearestLimit(input, survey, segment)];
+}
 
-  if (reasons.length > 0) return ["retained", reasons.join("; ")];
-  return ["retained", "neither retention.ms nor retention.bytes is set"];
+/** Either limit deletes a segment, so the one of which more is used up decides. */
+function nearestLimit(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): string {
+  const { retentionBytes, retentionMs } = input.settings;
+  const newer = survey.newerBytes.get(segment) ?? survey.retainedBytes;
+  // Until the time is confirmed, the newest entry tells it well enough for this choice.
+  const nowMs = input.nowMs ?? input.segments.at(-1)?.lastTimestamp ?? 0;
+  const ageMs = Math.max(0, nowMs - newestMs(input, segment));
+
+  const sizeShare = retentionBytes === undefined ? -1 : newer / retentionBytes;
+  if (retentionMs !== undefined && ageMs / retentionMs > sizeShare) {
+    return ageReason(input, segment, ageMs, retentionMs);
+  }
+  if (retentionBytes === undefined) return "neither retention.ms nor retention.bytes is set";
+  if (newer >= retentionBytes) return OLDER_FIRST;
+
+  const limit = `retention.bytes (${bytesText(retentionBytes)})`;
+  return `the newer segments are still ${bytesText(retentionBytes - newer)} short of ${limit}`;
 }
 
 function ageReason(
-  input: RetentionStatusInput,
+  { nowMs }: RetentionStatusInput,
   segment: SegmentStatus,
+  ageMs: number,
   retentionMs: number,
 ): string {
-  const { nowMs } = input;
-  const keeps = `retention.ms keeps ${ageText(retentionMs)}`;
+  const limit = `retention.ms (${ageText(retentionMs)})`;
   // This is so in a leader's first seconds too, when no clock is wrong.
-  if (nowMs === undefined) return `${keeps}, but a majority has yet to confirm the leader's time`;
-  const age = ageText(Math.max(0, nowMs - newestMs(input, segment)));
-  return `${keeps}, its newest ${hasRecords(segment) ? "record" : "entry"} is ${age} old`;
+  if (nowMs === undefined) {
+    return `${limit} applies once a majority has confirmed the leader's time`;
+  }
+  if (ageMs >= retentionMs) return OLDER_FIRST;
+
+  const newest = hasRecords(segment) ? "record" : "entry";
+  return `its newest ${newest} is ${ageText(ageMs)} old, which is less than ${limit}`;
 }
 
 function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey): string {
   const { snapshotMaxRecordBytes, snapshotMaxIntervalMs } = input.settings;
   return (
-    `a snapshot is taken at ${bytesText(snapshotMaxRecordBytes)} or ` +
-    `after ${ageText(snapshotMaxIntervalMs)}; ${bytesText(uncoveredBytes)} since the last one`
+    `it waits for the next snapshot, which is taken after ${ageText(snapshotMaxIntervalMs)} or ` +
+    `${bytesText(snapshotMaxRecordBytes)} (${bytesText(uncoveredBytes)} so far)`
   );
 }
 

@@ -20,6 +20,8 @@ function statusLines(changes: Partial<RetentionStatusInput>, node = {}): readonl
   );
 }
 
+const UNCONFIRMED = "retention.ms (10m) applies once a majority has confirmed the leader's time";
+
 const mark = (index: number) => ({ index: LogIndex(index), timestamp: NOW_MS });
 
 describe("the retention status of a segment", () => {
@@ -35,19 +37,27 @@ describe("the retention status of a segment", () => {
     expect(statusLines({ settings }).at(-1)).toMatch(/1000 B of 1000 B, 10 of 50 records$/);
   });
 
-  it("names the distance to the limits", () => {
-    const settings = settingsOf({ retentionBytes: 4500, retentionMs: 600_000 });
-    expect(statusLines({ settings })[1]).toBe(
-      "1.log retained: retention.bytes keeps 4.4 KiB, 2.9 KiB are newer; " +
-        "retention.ms keeps 10m, its newest record is 2m old",
+  it.each([
+    [4001, NOW_MS, "the newer segments are still 1001 B short of retention.bytes (3.9 KiB)"],
+    [4001, undefined, "the newer segments are still 1001 B short of retention.bytes (3.9 KiB)"],
+    [1 << 20, NOW_MS, "its newest record is 2m old, which is less than retention.ms (10m)"],
+    [1 << 20, undefined, UNCONFIRMED],
+  ])("names only the nearer limit, with %i bytes at the time %s", (retentionBytes, nowMs, why) => {
+    const settings = settingsOf({ retentionBytes, retentionMs: 600_000 });
+    expect(statusLines({ settings, nowMs })[1]).toBe(`1.log retained: ${why}`);
+  });
+
+  it("says that a segment beyond the age limit waits for an older one", () => {
+    const segments = segmentsOf(3).map((one, at) =>
+      at === 1 ? { ...one, lastTimestamp: 0 } : one,
     );
+    const settings = settingsOf({ retentionMs: 600_000 });
+    expect(statusLines({ segments, settings })[1]).toMatch(/older segment must be deleted first$/);
   });
 
   it("gives no age, and blames no clock, until a majority has confirmed the time", () => {
     const settings = settingsOf({ retentionMs: 600_000 });
-    expect(statusLines({ settings, nowMs: undefined })[1]).toBe(
-      "1.log retained: retention.ms keeps 10m, but a majority has yet to confirm the leader's time",
-    );
+    expect(statusLines({ settings, nowMs: undefined })[1]).toBe(`1.log retained: ${UNCONFIRMED}`);
   });
 
   it.each([
@@ -102,8 +112,8 @@ describe("the retention status of a segment", () => {
     const lines = statusLines({ settings, snapshotMark: mark(10), appliedIndex: LogIndex(35) });
     expect(lines.slice(0, 4)).toEqual([
       "0.log waits for compaction: snapshot 10 covers it",
-      "1.log no snapshot covers it: a snapshot is taken at 20 MiB or after 1h; " +
-        "3.9 KiB since the last one",
+      "1.log no snapshot covers it: it waits for the next snapshot, " +
+        "which is taken after 1h or 20 MiB (3.9 KiB so far)",
       expect.stringContaining("2.log no snapshot covers it"),
       "3.log not sealed yet: its entries are not committed, applied and sealed here yet",
     ]);

@@ -109,7 +109,10 @@ function summaryOf({ where, segments, live }: FoundSegments): readonly string[] 
   const deleted = segments.filter(({ reason }) => reason === "goes next");
   if (deleted.length > 0) lines.push(`being deleted: ${count(deleted)}`);
 
-  const kept = segments.find(({ reason }) => reason !== "goes next" && reason !== "active");
+  // The files of an earlier compaction are older, but say nothing about the one that is due.
+  const kept =
+    segments.find(({ reason }) => reason === "waits for compaction") ??
+    segments.find(({ reason }) => reason !== "goes next" && reason !== "active");
   if (kept?.explanation !== undefined) {
     lines.push(`segment ${kept.baseOffset} is kept: ${kept.explanation}`);
   }

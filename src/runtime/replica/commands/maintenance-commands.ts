@@ -244,6 +244,8 @@ export class MaintenanceCommands implements MaintenanceApi {
 
   #whyNotCompacted(): string | undefined {
     const { cleaner } = this.#truncation;
+    if (cleaner.compactor.isRewriting) return "a compaction is running now";
+
     // The cleaner names no obstacle during a pass, but a pass does not change the dirty ratio.
     const obstacle = cleaner.obstacle ?? cleaner.compactor.obstacle;
     if (obstacle?.reason !== "dirty ratio") return obstacle?.explanation;

@@ -26,7 +26,7 @@ import {
 /** Everything that can keep a segment from being deleted. */
 export interface RetentionStatusInput extends RetentionInput {
   readonly plan: DeletionPlan;
-  /** Why this node does not compact what the snapshot covers, and what the operator can do. */
+  /** Why this node has not compacted what the snapshot covers, and what the operator can do. */
   readonly whyNotCompacted?: string | undefined;
 }
 
@@ -180,7 +180,8 @@ function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDeci
 function stays(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus): Why {
   const { settings, snapshotMark, whyNotCompacted } = input;
   if (compacts(settings) && segment.lastIndex <= snapshotMark.index) {
-    return ["waits for compaction", whyNotCompacted ?? `snapshot ${snapshotMark.index} covers it`];
+    const notBegun = `snapshot ${snapshotMark.index} covers it, but its compaction has not begun`;
+    return ["waits for compaction", whyNotCompacted ?? notBegun];
   }
   if (!deletes(settings)) return ["no snapshot covers it", untilSnapshot(input, survey)];
 

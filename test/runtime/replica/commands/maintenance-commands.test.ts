@@ -25,3 +25,19 @@ describe("a segment that waits below the dirty ratio", () => {
     expect(waiting()).toEqual([]);
   });
 });
+
+describe("a segment that is being compacted", () => {
+  it("says that the compaction runs, and keeps its reason", async () => {
+    const slow = { nodes: 1, cleanerBytesPerSecond: 1000 };
+    const cluster = await SmallCluster.started(1, { cleanupPolicy: "compact" }, slow);
+    const { maintenance } = (await cluster.leadingLog()).replica();
+    await cluster.fill(30, 30);
+
+    await cluster.result(maintenance.snapshotAndClean(500));
+
+    expect(maintenance.retentionStatus()[0]).toMatchObject({
+      reason: "waits for compaction",
+      explanation: "a compaction is running now",
+    });
+  });
+});

@@ -111,7 +111,7 @@ describe("the retention status of a segment", () => {
     const settings = settingsOf({ cleanupPolicy: "compact" });
     const lines = statusLines({ settings, snapshotMark: mark(10), appliedIndex: LogIndex(35) });
     expect(lines.slice(0, 4)).toEqual([
-      "0.log waits for compaction: snapshot 10 covers it",
+      "0.log waits for compaction: snapshot 10 covers it, but its compaction has not begun",
       "1.log no snapshot covers it: it waits for the next snapshot, " +
         "which is taken after 1h or 20 MiB (3.9 KiB so far)",
       expect.stringContaining("2.log no snapshot covers it"),

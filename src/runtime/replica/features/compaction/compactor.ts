@@ -59,6 +59,7 @@ export class Compactor {
    * when more space is free.
    */
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
+  #isRewriting = false;
 
   constructor(
     context: ReplicaContext,
@@ -177,6 +178,7 @@ export class Compactor {
       spareBytes = directory.space.spareBytes;
 
       tracer.trace("compaction.started", { upTo: order.index });
+      this.#isRewriting = true;
       const outcome = await compacted.compact(order, segments, { signal, maxBytes: spareBytes });
       this.#noteOutcome(order, outcome);
       this.#traceFinished(order, outcome, before);
@@ -188,6 +190,7 @@ export class Compactor {
     } finally {
       if (isPermitted) cleaning.end(job);
       this.#compaction = undefined;
+      this.#isRewriting = false;
     }
   }
 
@@ -223,6 +226,11 @@ export class Compactor {
       bytesWritten: bytesWritten - before.bytesWritten,
       recordsDropped: recordsDropped - before.recordsDropped,
     });
+  }
+
+  /** Whether a compaction is at work. One that waits for its turn is not. */
+  get isRewriting(): boolean {
+    return this.#isRewriting;
   }
 
   get isOn(): boolean {

@@ -273,17 +273,29 @@ function effectNotices(
     .filter((name) => name !== "compactionStrategy" || !isListed);
 
   const notices = effectNotes(names, node.settings, kafka !== undefined).map(
-    ({ name, message }) => ({ origin: originOf(settingByName(name).key), message }),
+    ({ name, message }) => ({
+      origin: originOf(settingByName(name).key),
+      message: respelled(message, given),
+    }),
   );
 
   if (encryption !== undefined && node.compressionType === "deflate") {
+    const { name = "log.compression.type" } = given.get("log.compression.type") ?? {};
     const message =
-      "log.compression.type has no effect on encrypted records, which do not shrink; " +
+      `${name} has no effect on encrypted records, which do not shrink; ` +
       "set it to none, and compress large values before you append them";
     notices.push({ origin: originOf("log.compression.type"), message });
   }
 
   return notices;
+}
+
+/** Replaces the short names of a log's settings, if the file has other names for them. */
+function respelled(message: string, given: ReadonlyMap<string, SourcedValue>): string {
+  return message.replaceAll(/[a-z]+(\.[a-z]+)+/g, (short) => {
+    const name = given.get(`log.${short}`)?.name ?? short;
+    return name === `log.${short}` ? short : name;
+  });
 }
 
 /** Expands `~/` in paths. Adds a notice for other shell syntax, which is not expanded. */
@@ -294,11 +306,11 @@ function withPaths(
 ): ReadonlyMap<string, SourcedValue> {
   const expanded = new Map(given);
   for (const { key, kind } of CONFIG_KEYS) {
-    const { value, origin = "" } = given.get(key) ?? {};
+    const { value, origin = "", name = key } = given.get(key) ?? {};
     if ((kind !== "path" && kind !== "file") || typeof value !== "string") continue;
-    expanded.set(key, { value: withHome(value, environment["HOME"]), origin });
+    expanded.set(key, { value: withHome(value, environment["HOME"]), origin, name });
     if (/^~[^/]|\$[{A-Z]/.test(value)) {
-      notices.push({ origin, message: `${key} is used as it is written: only ~/ is expanded` });
+      notices.push({ origin, message: `${name} is used as it is written: only ~/ is expanded` });
     }
   }
   return expanded;
@@ -308,7 +320,7 @@ function withPaths(
 function parseSettings(given: ReadonlyMap<string, SourcedValue>, sources: ConfigSources): Settings {
   const problems: ConfigProblem[] = [];
   const refuse = (key: string, message: string) =>
-    problems.push(problemAt(given, key, `${key}: ${message}`, sources));
+    problems.push(problemAt(given, key, message, sources));
 
   const settings: Record<string, unknown> = {};
   for (const [key, parse] of Object.entries(SETTING_PARSERS)) {
@@ -429,7 +441,7 @@ function crossCheck(
 ): readonly ConfigProblem[] {
   const problems: ConfigProblem[] = [];
   const refuse = (key: string, message: string) =>
-    problems.push(problemAt(given, key, `${key}: ${message}`, sources));
+    problems.push(problemAt(given, key, message, sources));
 
   const { node, kafka } = config;
   const { nodeId, voters, clientAddresses } = node;
@@ -461,7 +473,9 @@ function crossCheck(
   if (twice !== undefined) refuse("cluster.voters", `${twice} is used twice`);
 
   const conflict = badCombination(logSettingsOf(settings));
-  if (conflict !== undefined) refuse(settingByName(conflict.key).key, conflict.message);
+  if (conflict !== undefined) {
+    refuse(settingByName(conflict.key).key, respelled(conflict.message, given));
+  }
   if (node.settings.remoteStorageEnable && settings["remote.storage.location"] === undefined) {
     refuse("log.remote.storage.enable", "remote.storage.location is missing: where to?");
   }
@@ -566,8 +580,8 @@ function problemAt(
   message: string,
   sources: ConfigSources,
 ): ConfigProblem {
-  const origin = given.get(key)?.origin;
-  return { origin: origin ?? sources.file?.path ?? "configuration", message };
+  const { origin = sources.file?.path ?? "configuration", name = key } = given.get(key) ?? {};
+  return { origin, message: `${name}: ${message}` };
 }
 
 function describeSettings(

@@ -19,6 +19,8 @@ type RawValue = string | Readonly<Record<string, string>>;
 export interface SourcedValue {
   readonly value: RawValue;
   readonly origin: Origin;
+  /** The key as a file spells it, which is what its reader looks for. */
+  readonly name?: string;
 }
 
 /** The sources of settings, highest priority first. */
@@ -104,12 +106,12 @@ function listed(text: string, origin: Origin, problems: ConfigProblem[]): RawVal
  */
 function withPolicy(values: Map<string, SourcedValue>, { problems, notices }: Findings) {
   const switches = Object.entries(SWITCHES).flatMap(([key, parse]) => {
-    const { value, origin = "" } = values.get(key) ?? {};
+    const { value, origin = "", name = key } = values.get(key) ?? {};
     try {
-      return typeof value === "string" ? [{ key, origin, isOn: parse(value) }] : [];
+      return typeof value === "string" ? [{ name, origin, isOn: parse(value) }] : [];
     } catch (error) {
       if (!(error instanceof InvalidValue)) throw error;
-      problems.push({ origin, message: `${key}: ${error.message}` });
+      problems.push({ origin, message: `${name}: ${error.message}` });
       return [];
     }
   });
@@ -117,17 +119,20 @@ function withPolicy(values: Map<string, SourcedValue>, { problems, notices }: Fi
   const winner = switches.find(({ isOn }) => !isOn) ?? switches[0];
   if (winner === undefined) return values;
 
-  const { key, origin, isOn } = winner;
+  const { name, origin, isOn } = winner;
   const loser = switches.find((one) => one.isOn !== isOn);
   if (loser !== undefined) {
-    const message = `"${loser.key}" has no effect: "${key}" turns compaction off`;
+    const message = `"${loser.name}" has no effect: "${name}" turns compaction off`;
     notices.push({ origin: loser.origin, message });
   }
 
-  const policy = values.get(POLICY) ?? { value: isOn ? "compact,delete" : "delete", origin };
+  const policy: SourcedValue = values.get(POLICY) ?? {
+    value: isOn ? "compact,delete" : "delete",
+    origin,
+  };
   if (/compact/i.test(String(policy.value)) !== isOn) {
-    const message = `${key}: contradicts ${POLICY} of ${policy.origin}; keep only that`;
-    problems.push({ origin, message });
+    const other = `${policy.name ?? POLICY} of ${policy.origin}`;
+    problems.push({ origin, message: `${name}: contradicts ${other}; keep only that` });
   }
   return values.set(POLICY, policy);
 }
@@ -191,12 +196,13 @@ function readFile({ path, entries }: ParsedFile, { problems, notices }: Findings
           value = "deflate";
         }
 
-        if (other === undefined) return void values.set(key, { value, origin });
+        if (other === undefined) return void values.set(key, { value, origin, name });
         if (agrees(key, other.value, value)) return;
-        return problem(`"${key}" is set twice, first at ${other.origin}; keep one`);
+        const as = other.name === name ? "" : ` as "${other.name}"`;
+        return problem(`"${name}" is set twice, first at ${other.origin}${as}; keep one`);
       } catch (error) {
         if (!(error instanceof InvalidValue)) throw error;
-        return problem(`"${key}" ${error.message}`);
+        return problem(`"${name}" ${error.message}`);
       }
     }
 

@@ -108,7 +108,7 @@ describe("a file with the section segmented_log", () => {
       /^f:5: .*mmap_indices" has no effect/,
       /^f:5: .*zero_copy" has no effect.*decodes the records unless/,
       /^f:5: .*deflate in place of lz4/,
-      /^f:4: .*enabled" has no effect: .*strategy" turns compaction off/,
+      /^f:4: "segmented_log.compaction.enabled" has no effect: .*strategy" turns compaction off/,
     ];
     expect(notices).toEqual(expected.map((line) => expect.stringMatching(line)));
   });
@@ -125,6 +125,24 @@ describe("a file with the section segmented_log", () => {
     const { config, notices } = resolve(`segmented_log.compaction: { ${keys} }`);
     expect(config.node.settings).toMatchObject({ cleanupPolicy, compactionStrategy });
     expect(notices).toHaveLength(count);
+  });
+
+  it.each([
+    ["compaction.enabled: perhaps", "f:1: segmented_log.compaction.enabled: "],
+    ["compaction.enabled: no\nlog.cleanupPolicy: compact", "d: contradicts log.cleanupPolicy of"],
+    ["segments.size_bytes: large", "f:1: segmented_log.segments.size_bytes: "],
+    ["segments.size_bytes: [1]", 'f:1: "segmented_log.segments.size_bytes" needs one value'],
+    ["retention.size_bytes: 4096", "segmented_log.retention.size_bytes 4096 is less than one"],
+    ["segments.time_ms: 5\nlog.roll.ms: 6", '"log.roll.ms" is set twice, first at f:1 as "segm'],
+  ])("has its keys spelled as it does when %j is refused", (text, message) => {
+    expect(() => resolve(`segmented_log.${text}`)).toThrow(message);
+  });
+
+  it("has its keys spelled as it does in a notice about two of them", () => {
+    const text = "segmented_log.compaction: { enabled: true, strategy: merge, min_ratio: 0.6 }";
+    expect(resolve(text).notices).toEqual([
+      expect.stringContaining("while segmented_log.compaction.min_ratio is 0.6"),
+    ]);
   });
 
   it("may repeat a value in another spelling, and yields to a flag", () => {

@@ -19,7 +19,7 @@ import { inspect, promisify, stripVTControlCharacters } from "node:util";
 import { build } from "esbuild";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { blocksOf } from "../manual/pages.ts";
+import { blocksOf, blockWith } from "../manual/pages.ts";
 import { addAddresses, copyCheckout } from "../support/checkout.ts";
 import { dockerBuild, engineAnswers, localBaseImage } from "../support/container-engine.ts";
 import { USER_ENVIRONMENT } from "../support/environment.ts";
@@ -149,16 +149,24 @@ describe("a global install from a git URL", () => {
 describe("a project with the package of a checkout that was not built", () => {
   let project: string;
   let installed: string;
+  let packing: { readonly stdout: string; readonly stderr: string };
 
   beforeAll(async () => {
     lendDependencies();
     project = newFolder("project");
     await writeFile(join(project, "package.json"), "{}");
-    const tarball = (await run(project, NPM, "pack", "--silent", clone)).trim();
+    const [, ...words] = blockWith("README.md", "npm pack").split("\n")[0]!.split(" ");
+    const options = { cwd: project, env: { ...USER_ENVIRONMENT, ...env } };
+    packing = await promisify(execFile)(NPM, words.with(-1, clone), options);
+    const tarball = packing.stdout.trimEnd().split("\n").at(-1);
     // Together, these two do the work of one install, and show that its lock file is usable.
     await run(project, NPM, "install", ...QUICKLY, "--package-lock-only", `./${tarball}`);
     await run(project, NPM, "ci", ...QUICKLY);
     installed = join(project, "node_modules/balsa");
+  });
+
+  it("is packed by the README's command without a list of all files", () => {
+    expect(`${packing.stdout}${packing.stderr}`.split("\n").length).toBeLessThan(50);
   });
 
   describe("and one node", () => {

@@ -18,5 +18,7 @@ it("ends the list of segments with the running compaction, also after an earlier
 
   const { stdout, stderr } = await list();
   expect(stdout.toString()).toContain(" compacted ");
+  expect(stdout.toString()).toContain("compaction runs");
+  expect(stdout.toString()).not.toContain("waits for compaction");
   expect(stderr).toMatch(/\nsegment 1 is kept: a compaction is running now\n$/);
 });

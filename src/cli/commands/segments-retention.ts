@@ -12,6 +12,7 @@ import { pluralize } from "../output/numbers.ts";
 import { printRows } from "../output/output.ts";
 import {
   deletionText,
+  reasonText,
   findSegments,
   isPath,
   type SegmentView,
@@ -67,7 +68,7 @@ export const retention = defineCommand({
       { header: "NEXT", align: "right", value: ({ nextOffset }) => nextOffset },
       { header: "BYTES", align: "right", value: ({ bytes }) => bytes },
       { header: "STATE", value: ({ state }) => state },
-      { header: "WHY", value: ({ reason }) => reason },
+      { header: "WHY", value: ({ reason }) => reason, inTable: reasonText },
       { header: "GOES", value: deletionText },
       { header: "BECAUSE", value: ({ explanation }) => explanation },
     ]);

@@ -9,6 +9,7 @@ import { pluralize, formatCount } from "../output/numbers.ts";
 import { type Column, printObject, printOfTopic, printRows } from "../output/output.ts";
 import {
   deletionText,
+  reasonText,
   findSegments,
   type FoundSegments,
   type SegmentView,
@@ -70,7 +71,7 @@ const COLUMNS: readonly Column<SegmentView>[] = [
   { header: "LAST TIME", value: (segment) => timeOf(segment, segment.lastTimestamp) },
 ];
 const LIVE_COLUMNS: readonly Column<SegmentView>[] = [
-  { header: "WHY", value: ({ reason }) => reason ?? "-" },
+  { header: "WHY", value: ({ reason }) => reason ?? "-", inTable: reasonText },
   { header: "GOES", value: deletionText },
 ];
 const STORED_COLUMN: Column<SegmentView> = {

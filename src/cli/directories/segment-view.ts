@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import { parsePath } from "../../runtime/config/quantity.ts";
+import { COMPACTION_RUNS } from "../../runtime/replica/commands/maintenance-api.ts";
 import { keysOf } from "../../runtime/replica/features/encryption/encryption.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
@@ -93,6 +94,14 @@ export function isPath(where: string): boolean {
 function withRecords(segment: Omit<SegmentView, "records">): SegmentView {
   if (segment.state === "compacted") return segment;
   return { ...segment, records: segment.nextOffset - segment.baseOffset };
+}
+
+/** Why the segment is kept, for people. Scripts see the same `reason` during a compaction. */
+export function reasonText({
+  explanation,
+  reason,
+}: Pick<SegmentView, "explanation" | "reason">): string {
+  return explanation === COMPACTION_RUNS ? "compaction runs" : (reason ?? "-");
 }
 
 /** When the segment will be deleted: `next`, `in 3h`, or `-`. */

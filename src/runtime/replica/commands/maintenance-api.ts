@@ -93,6 +93,9 @@ export const SEGMENT_REASONS = [
   "compacted",
   "goes next",
 ] as const;
+/** The explanation of `waits for compaction` once the compaction has begun. */
+export const COMPACTION_RUNS = "a compaction is running now";
+
 export type SegmentReason = (typeof SEGMENT_REASONS)[number];
 
 export interface SegmentRetention {

@@ -18,12 +18,13 @@ import { stateKeys } from "../features/encryption/stored-texts.ts";
 import type { Truncation } from "../truncation/truncation.ts";
 import { diskBytesOf, type LogStatistics } from "../observers/log-statistics.ts";
 import { OldestRecord } from "../observers/oldest-record.ts";
-import type {
-  MaintenanceApi,
-  SegmentRetention,
-  SegmentSelection,
-  SnapshotReport,
-  SnapshotStatus,
+import {
+  COMPACTION_RUNS,
+  type MaintenanceApi,
+  type SegmentRetention,
+  type SegmentSelection,
+  type SnapshotReport,
+  type SnapshotStatus,
 } from "./maintenance-api.ts";
 import type { Purges } from "../features/compaction/purges.ts";
 import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
@@ -244,7 +245,7 @@ export class MaintenanceCommands implements MaintenanceApi {
 
   #whyNotCompacted(): string | undefined {
     const { cleaner } = this.#truncation;
-    if (cleaner.compactor.isRewriting) return "a compaction is running now";
+    if (cleaner.compactor.isRewriting) return COMPACTION_RUNS;
 
     // The cleaner names no obstacle during a pass, but a pass does not change the dirty ratio.
     const obstacle = cleaner.obstacle ?? cleaner.compactor.obstacle;

@@ -387,9 +387,13 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
       expect(news(now, before)).toMatch(/bit/);
       expect(now.rows.flatMap((row) => thatAre("crossed", row))).toEqual([]);
     },
-    "a red cross on one follower": (now) => {
+    "a red cross on one follower, whose other entries stay filled": (now) => {
       const crossed = now.rows.filter((row) => thatAre("crossed", row).length > 0);
       expect(crossed.map(({ title }) => title)).toEqual([`follows ${leaderOf(now).node}`]);
+      const unfilled = now.rows.flatMap(({ boxes }) =>
+        boxes.filter((box) => box.look !== "filled"),
+      );
+      expect(unfilled).toHaveLength(1);
     },
     "no cross, and the repair": (now, before) => {
       expect(now.rows.flatMap((row) => thatAre("crossed", row))).toEqual([]);

@@ -225,6 +225,15 @@ export interface NodePicture {
   readonly saved: string;
 }
 
+/**
+ * Returns the last index that is on a node's disk. Raft counts nothing after a corrupt entry as
+ * stored, so `durableIndex` then ends before it. But the node keeps all later entries.
+ */
+export function syncedIndexOf(picture: Partial<NodePicture>): number {
+  const { durableIndex = 0, lastIndex = 0, firstFaulty } = picture;
+  return firstFaulty === durableIndex + 1 ? lastIndex : durableIndex;
+}
+
 /** A run of consecutive entries in which each entry has `recordCount` records, possibly zero. */
 export interface BatchRun {
   readonly firstIndex: number;

@@ -1,6 +1,11 @@
 import { type FrameHeader, frameAt, frameLengthAt, viewOf } from "../../common/frame.ts";
 import type { NodeId } from "../../common/brand.ts";
-import type { MessageRecord, NodePicture, SceneRecord } from "../../common/scene/scene.ts";
+import {
+  type MessageRecord,
+  type NodePicture,
+  type SceneRecord,
+  syncedIndexOf,
+} from "../../common/scene/scene.ts";
 import {
   type PictureChanges,
   NodePictures,
@@ -301,7 +306,7 @@ function segmentsOf({ node }: SimHost): NodePicture["segments"] {
 /** Returns what a power cut changes in the picture of a node. */
 function withoutUnsynced(picture: Partial<NodePicture>): PictureChanges {
   const { lastIndex = 0, durableIndex = 0, terms, segments } = picture;
-  if (lastIndex <= durableIndex) return {};
+  if (lastIndex <= syncedIndexOf(picture)) return {};
 
   return {
     lastIndex: durableIndex,

@@ -1,12 +1,13 @@
 import { controlText } from "../../common/entry-text.ts";
 import { joinNames } from "../../common/event-text.ts";
 import { ENCRYPTED_FLAG } from "../../common/frame.ts";
-import type {
-  FieldPicture,
-  MessageRecord,
-  NodePicture,
-  SegmentPicture,
-  StructurePicture,
+import {
+  type FieldPicture,
+  type MessageRecord,
+  type NodePicture,
+  type SegmentPicture,
+  type StructurePicture,
+  syncedIndexOf,
 } from "../../common/scene/scene.ts";
 import { messageName } from "../../sim/sandbox/scenario.ts";
 import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
@@ -95,7 +96,7 @@ function NodeDetails({ viewer, node, view }: NodeProps) {
     ["learners", members?.learners?.length ? joinNames(members.learners) : undefined],
     ["named by", members && members.index > 0 ? `entry ${members.index}` : undefined],
     ["last entry", shownIndex(lastIndex)],
-    ["synced up to", shownIndex(view.durableIndex)],
+    ["synced up to", shownIndex(view.durableIndex && syncedIndexOf(view))],
     ["commitIndex", shownIndex(view.commitIndex)],
     ["lastApplied", shownIndex(view.appliedIndex)],
     ["high watermark", shownOffset(view.highWatermark)],

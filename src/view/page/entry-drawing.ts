@@ -1,3 +1,4 @@
+import { syncedIndexOf } from "../../common/scene/scene.ts";
 import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";
 import { indexText, offsetText, termText } from "../numbers.ts";
@@ -45,7 +46,7 @@ export function drawCell(pen: Pen, { cellHeight }: Layout, cell: Cell): void {
   const colour = termColour(theme, termOf(view, index));
   const [middleX, middleY] = [x + 1.5 + width / 2, y + cellHeight / 2];
 
-  const isSynced = index <= (view.durableIndex ?? 0);
+  const isSynced = index <= syncedIndexOf(view);
   const isCommitted = isSynced && index <= (view.commitIndex ?? 0);
   const isCorrupt = view.firstFaulty === index;
   const batch = batchAt(view.batches, index);

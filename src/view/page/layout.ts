@@ -1,5 +1,5 @@
 import { COPY_CLOSED } from "../../common/event-text.ts";
-import type { SegmentPicture } from "../../common/scene/scene.ts";
+import { type SegmentPicture, syncedIndexOf } from "../../common/scene/scene.ts";
 import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";
 import type { Emphasis } from "../lessons/lesson.ts";
@@ -210,7 +210,7 @@ export function stageText(view: NodeView, index: number): string {
   const command = view.commands?.[index - (view.firstIndex ?? 1)];
   if (command !== undefined) return `It holds ${command}.`;
   if (view.firstFaulty === index) return "Corrupt here: its checksum does not match.";
-  if (index > (view.durableIndex ?? 0)) {
+  if (index > syncedIndexOf(view)) {
     return index > (view.commitIndex ?? 0)
       ? "Received, not yet synced."
       : "Received, not yet synced here. It is committed, because a majority has synced it.";

@@ -1,5 +1,5 @@
 import { sizeText } from "../../common/event-text.ts";
-import type { SegmentPicture } from "../../common/scene/scene.ts";
+import { type SegmentPicture, syncedIndexOf } from "../../common/scene/scene.ts";
 import type { NodeView, SceneHistory } from "../history.ts";
 import type { Emphasis } from "../lessons/lesson.ts";
 import { Moment } from "../moment.ts";
@@ -286,7 +286,7 @@ export class Stage {
    */
   #drawPressed(pen: Pen, axis: LogSpan, { view, cellY }: Lane, end: number): void {
     const { layout } = this;
-    const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0, durableIndex = 0 } = view;
+    const { terms = [], lastIndex = 0, firstIndex = 1, commitIndex = 0 } = view;
     if (layout === undefined) return;
 
     const known = groupsOf(segmentsOf(view), axis);
@@ -309,14 +309,15 @@ export class Stage {
       }
     };
 
-    const committedEnd = Math.min(commitIndex, durableIndex) + 1;
+    const syncedEnd = syncedIndexOf(view) + 1;
+    const committedEnd = Math.min(commitIndex + 1, syncedEnd);
     for (const [at, [start, term]] of terms.entries()) {
       const from = Math.max(start, firstIndex);
       const to = Math.min(terms[at + 1]?.[0] ?? lastIndex + 1, end);
       const colour = termColour(pen.theme, term);
       bar(from, Math.min(to, committedEnd), colour, 1);
-      bar(Math.max(from, committedEnd), Math.min(to, durableIndex + 1), colour, 0.35);
-      bar(Math.max(from, durableIndex + 1), to, colour, 0.12);
+      bar(Math.max(from, committedEnd), Math.min(to, syncedEnd), colour, 0.35);
+      bar(Math.max(from, syncedEnd), to, colour, 0.12);
     }
 
     const { firstFaulty: index = Infinity } = view;

@@ -1,5 +1,6 @@
 // This file draws disk syncs and the leader's windows of in-flight messages, if the recording
 // includes them.
+import { syncedIndexOf } from "../../common/scene/scene.ts";
 import type { Moment } from "../moment.ts";
 import type { Lane, Layout } from "./layout.ts";
 import type { LogSpan } from "./log-axis.ts";
@@ -23,7 +24,7 @@ export function drawSyncs(
   const style = { size: 11.5, align: "center" } as const;
 
   const spots: Spot[] = [];
-  let end = view.durableIndex ?? 0;
+  let end = syncedIndexOf(view);
   for (const sync of now.eventsSince(now.earlier(Infinity), "entries.synced").toReversed()) {
     const [first, last] = [Number(sync.facts["first"]), Number(sync.facts["last"])];
     // Skip a sync whose entries were synced again later. An index is synced twice only if a new

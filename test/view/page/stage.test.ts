@@ -142,6 +142,37 @@ describe("entries on their way to a follower", () => {
   });
 });
 
+describe("the entries after a corrupt one", () => {
+  /** Returns a learner whose n1 has just found a flipped bit, and cannot repair it. */
+  async function withCorruption(): Promise<Learner> {
+    const learner = await Learner.begin("bit");
+    await learner.play([on("flip-bit", "n1"), on("isolate", "n1"), 10]);
+    const isFound = (): boolean => learner.history.at("n1", Infinity)?.firstFaulty !== undefined;
+    while (!isFound()) await learner.wait(100);
+    return learner;
+  }
+
+  it("stay filled", async () => {
+    const learner = await withCorruption();
+
+    const { boxes, lanes, layout } = drawn(learner, learner.sandbox.nowMs);
+
+    const bars = boxes.filter(
+      ({ y, height }) => y === lanes[0]?.cellY && height === layout.cellHeight,
+    );
+    expect(bars.filter(({ fill }) => fill !== TERM)).toMatchObject([{ fill: THEME.panel }]);
+  });
+
+  it("stay in the picture when the power is cut", async () => {
+    const learner = await withCorruption();
+    const { lastIndex } = learner.history.at("n1", Infinity) ?? {};
+
+    await learner.play([on("power-loss", "n1"), 50]);
+
+    expect(learner.history.at("n1", Infinity)).toMatchObject({ process: "down", lastIndex });
+  });
+});
+
 describe("Do it for me, in the lesson on snapshots", () => {
   it("appends again if the follower was killed only after it had the first records", async () => {
     const learner = await Learner.begin("snapshot");

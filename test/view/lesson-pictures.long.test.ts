@@ -406,11 +406,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
 async function picturesOf(id: string): Promise<readonly Picture[]> {
   const learner = await Learner.begin(id);
   const { run, history } = learner;
-  const timesMs = [run.lesson.startMs];
-  while (!run.isFinished) timesMs.push(await learner.playToStop());
-
-  // A message is recorded when it arrives.
-  await learner.wait(200);
+  const timesMs = [run.lesson.startMs, ...(await learner.playToEnd())];
   return timesMs.map((timeMs) => pictureAt(history, timeMs, run.lesson.emphasis));
 }
 

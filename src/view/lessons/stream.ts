@@ -37,7 +37,7 @@ export const STREAM: Lesson = {
     "in flight until the follower answers that it has synced the entries. Here, four messages " +
     "may be in flight to each follower. That limit is the window.",
   watchFor: [
-    "Each moving box is one AppendEntries. A wide one carries several entries.",
+    "Each box that leaves the leader is one AppendEntries. It may carry several entries.",
     "The four slots in a follower's row are the leader's window for it.",
     "Each bracket above a log is one sync, which made those entries safe on that disk.",
   ],

@@ -165,7 +165,7 @@ export function segmentsOf(view: NodeView): readonly SegmentPicture[] {
 }
 
 /** A path, as a function from 0 to 1. */
-type Way = (share: number) => readonly [x: number, y: number];
+export type Way = (share: number) => readonly [x: number, y: number];
 
 /** Returns the path of a message. It runs `aside` pixels beside the link. */
 export function wayBetween(layout: Layout, from: Lane, to: Lane, aside = 0): Way {

@@ -1,3 +1,5 @@
+import type { Area } from "./selection.ts";
+
 /** `page.css` has this many colours for terms, which are used in turn. */
 export const TERM_COLOURS = 6;
 
@@ -64,6 +66,7 @@ interface Stroke {
 }
 
 const FONT = 'system-ui, "Noto Sans", sans-serif';
+const TEXT_PX = 13;
 
 /** The page is laid out for a window of this size. */
 const [USUAL_WIDTH, USUAL_HEIGHT] = [1280, 680];
@@ -83,6 +86,8 @@ export class Pen {
   readonly theme: Theme;
   readonly width: number;
   readonly height: number;
+  /** The areas of the words and crosses that are drawn so far. */
+  readonly signs: Area[] = [];
 
   /** Clears the canvas, and fits it to its place in the page. */
   constructor(canvas: HTMLCanvasElement, theme: Theme) {
@@ -111,21 +116,26 @@ export class Pen {
 
   /** Centres the text on `y`; returns its width. */
   text(text: string, x: number, y: number, style: TextStyle = {}): number {
-    const { fill = this.theme.ink, align = "left", maxWidth = Infinity } = style;
+    const { size = TEXT_PX, fill = this.theme.ink, align = "left", maxWidth = Infinity } = style;
     const { context } = this;
     let shown = text;
     for (let cut = 1; this.widthOf(shown, style) > maxWidth && cut < text.length; cut++) {
       shown = `…${text.slice(cut)}`;
     }
+
     context.fillStyle = fill;
     context.textAlign = align;
     context.textBaseline = "middle";
     context.fillText(shown, x, y);
-    return context.measureText(shown).width;
+
+    const { width } = context.measureText(shown);
+    const left = align === "left" ? x : x - (align === "center" ? width / 2 : width);
+    this.signs.push({ x: left, y: y - size / 2, width, height: size });
+    return width;
   }
 
   /** Chooses the font of `style`, and returns the width of the text in it. */
-  widthOf(text: string, { size = 13, weight = 400 }: TextStyle): number {
+  widthOf(text: string, { size = TEXT_PX, weight = 400 }: TextStyle): number {
     this.context.font = `${weight} ${size}px ${FONT}`;
     return this.context.measureText(text).width;
   }
@@ -169,6 +179,7 @@ export class Pen {
 
   cross(x: number, y: number, radius: number, colour: string): this {
     const stroke = { width: 2 };
+    this.signs.push({ x: x - radius, y: y - radius, width: 2 * radius, height: 2 * radius });
     this.line([x - radius, y - radius], [x + radius, y + radius]).stroke(colour, stroke);
     return this.line([x + radius, y - radius], [x - radius, y + radius]).stroke(colour, stroke);
   }

@@ -8,8 +8,10 @@ import {
   type Transfer,
   transferText,
 } from "../snapshots.ts";
-import { type Lane, type Layout, segmentsOf } from "./layout.ts";
+import type { FreePlaces } from "./free-places.ts";
+import { type Lane, type Layout, segmentsOf, type Way } from "./layout.ts";
 import { firstPlaceOf, groupsOf, type LogSpan } from "./log-axis.ts";
+import { LABEL_PX } from "./message-drawing.ts";
 import type { Pen } from "./pen.ts";
 import type { Spot } from "./selection.ts";
 
@@ -103,10 +105,12 @@ interface Flight {
   readonly to: Lane;
   readonly nowMs: number;
   readonly shortestMs: number;
+  /** It is set while time stands still. */
+  readonly free: FreePlaces | undefined;
 }
 
 /** Draws a snapshot on its way from one node to another, and the place where it will arrive. */
-export function drawTransfer(pen: Pen, layout: Layout, flight: Flight): Spot {
+export function drawTransfer(pen: Pen, layout: Layout, flight: Flight): Spot | undefined {
   const { transfer, from, to, nowMs, shortestMs } = flight;
   const { sentMs, endMs, arrives, lastIndex, bytes } = transfer;
   const { ink, panel } = pen.theme;
@@ -116,8 +120,9 @@ export function drawTransfer(pen: Pen, layout: Layout, flight: Flight): Spot {
   const share = arrives
     ? (nowMs - sentMs) / Math.max(endMs - sentMs, shortestMs)
     : Math.min(1, (nowMs - sentMs) / APPROACH_MS) * (1 - (height + 6) / Math.abs(way));
-  const y = from.cellY + way * share;
+  if (flight.free !== undefined) return drawStillTransfer(pen, layout, flight, share);
 
+  const y = from.cellY + way * share;
   pen.box(x + 1.5, to.cellY, width - 4, height, 3.5).stroke(ink, { width: 1.5, dash: [4, 3] });
   pen.lifted(() => pen.box(x + 1.5, y, width - 4, height, 3.5).fill(ink));
   drawName(pen, layout, y, width, lastIndex);
@@ -132,6 +137,28 @@ export function drawTransfer(pen: Pen, layout: Layout, flight: Flight): Spot {
     .stroke(ink);
   pen.text(label, labelX + 6, y + height / 2 + 0.5, style);
 
+  return { x, y, width, height, text: transferText(transfer) };
+}
+
+/** While time stands still, a snapshot in transit is one flat label that fits between the logs. */
+function drawStillTransfer(
+  pen: Pen,
+  { logLeft, cellHeight }: Layout,
+  { transfer, from, to, free }: Flight,
+  share: number,
+): Spot | undefined {
+  const label = `snapshot ${indexRangeText(1, transfer.lastIndex)} to ${to.node}`;
+  const style = { size: 12, fill: pen.theme.panel };
+  const [width, height] = [pen.widthOf(label, style) + 12, LABEL_PX];
+
+  const top = from.cellY + (cellHeight - height) / 2;
+  const way: Way = (part) => [logLeft, top + (to.cellY - from.cellY) * part];
+  const place = free?.take({ x: 0, y: 0, width, height }, way, share);
+  if (place === undefined) return undefined;
+
+  const [x, y] = place;
+  pen.box(x, y, width, height, 3.5).fill(pen.theme.ink);
+  pen.text(label, x + 6, y + height / 2 + 0.5, style);
   return { x, y, width, height, text: transferText(transfer) };
 }
 

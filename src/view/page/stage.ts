@@ -7,6 +7,7 @@ import { indexRangeText, indexText, offsetRangeText, shortNames } from "../numbe
 import { transfersAt } from "../snapshots.ts";
 import { drawCursors } from "./cursors.ts";
 import { cellText, drawCell, drawTerms } from "./entry-drawing.ts";
+import { FreePlaces } from "./free-places.ts";
 import { firstPlaceOf, groupsOf, LogAxis, type LogSpan, type SegmentGroup } from "./log-axis.ts";
 import { drawMessage, isDrawn } from "./message-drawing.ts";
 import {
@@ -97,21 +98,24 @@ export class Stage {
     drawLinks(pen, layout, lanes, cut);
     for (const lane of lanes) this.#drawLane(pen, axis, lane, scene);
 
+    // A moving message may pass over anything, but a still picture must stay readable.
+    const free = scene.isPlaying ? undefined : new FreePlaces(pen, layout, lanes, this.spots);
     const laneNamed = (name: string): Lane | undefined => lanes.find(({ node }) => node === name);
-    for (const message of history.underWayAt(nowMs)) {
-      const [from, to] = [laneNamed(message.from), laneNamed(message.to)];
-      if (from === undefined || to === undefined || !isDrawn(message, scene.emphasis)) continue;
-      const spot = drawMessage(pen, { layout, axis, from, to, message, nowMs });
-      if (spot !== undefined) this.spots.push(spot);
-    }
 
     const shortestMs = scene.isLive && scene.isPlaying ? LIVE_LINGER_MS : 0;
     this.#transfers = transfersAt(history, nowMs, shortestMs).flatMap((transfer) => {
       const [from, to] = [laneNamed(transfer.from), laneNamed(transfer.to)];
       if (from === undefined || to === undefined) return [];
-      return drawTransfer(pen, layout, { transfer, from, to, nowMs, shortestMs });
+      return drawTransfer(pen, layout, { transfer, from, to, nowMs, shortestMs, free }) ?? [];
     });
     this.spots.push(...this.#transfers);
+
+    for (const message of history.underWayAt(nowMs)) {
+      const [from, to] = [laneNamed(message.from), laneNamed(message.to)];
+      if (from === undefined || to === undefined || !isDrawn(message, scene.emphasis)) continue;
+      const spot = drawMessage(pen, { layout, axis, from, to, message, nowMs, free });
+      if (spot !== undefined) this.spots.push(spot);
+    }
 
     return axis.isMoving;
   }

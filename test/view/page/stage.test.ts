@@ -67,8 +67,8 @@ class Recorder {
   }
 }
 
-/** Draws the stage of a lesson as it stands still at `nowMs`. */
-function drawn({ history, run }: Learner, nowMs: number, width = 947) {
+/** Draws the stage of a lesson at `nowMs`. */
+function drawn({ history, run }: Learner, nowMs: number, isPlaying = false) {
   const recorder = new Recorder();
   const context = new Proxy(recorder, {
     get(target, name): unknown {
@@ -77,13 +77,13 @@ function drawn({ history, run }: Learner, nowMs: number, width = 947) {
     },
   });
   const canvas = {
-    getBoundingClientRect: () => ({ width, height: 460 }),
+    getBoundingClientRect: () => ({ width: 947, height: 460 }),
     getContext: () => context,
   };
 
   const stage = new Stage(canvas);
   const { emphasis } = run.lesson;
-  const scene = { history, nowMs, emphasis, isPlaying: false, isLive: false, selected: undefined };
+  const scene = { history, nowMs, emphasis, isPlaying, isLive: false, selected: undefined };
   stage.draw(THEME, scene);
 
   const { boxes, words } = recorder;
@@ -107,7 +107,7 @@ describe("entries on their way to a follower", () => {
       learner.history
         .messagesBetween(sinceMs, learner.history.endMs)
         .find((one) => one.entries !== undefined && one.sentMs >= sinceMs) ?? expect.unreachable();
-    const { boxes, layout } = drawn(learner, sentMs + 1);
+    const { boxes, layout } = drawn(learner, sentMs + 1, true);
 
     const looks = boxes
       .filter(({ isLifted }) => isLifted)

@@ -1,3 +1,4 @@
+import type { SceneRecord } from "../../../src/common/scene/scene.ts";
 import { Sandbox } from "../../../src/sim/sandbox/sandbox.ts";
 import type { SandboxAction, Scenario } from "../../../src/sim/sandbox/scenario.ts";
 import { SceneHistory } from "../../../src/view/history.ts";
@@ -18,6 +19,8 @@ export function on(verb: Action["verb"], node?: string, value?: string): Action 
 /** A student who uses the sandbox. */
 export class Learner {
   readonly history = new SceneHistory();
+  /** Everything that the sandbox has reported. */
+  readonly records: SceneRecord[] = [];
   readonly run: LessonRun;
   readonly sandbox: Sandbox;
   /** Every wrong turn that the lesson has shown. */
@@ -26,7 +29,10 @@ export class Learner {
 
   private constructor(lesson: Lesson, scenario: Scenario) {
     this.#scenario = scenario;
-    this.sandbox = new Sandbox(scenario, (record) => this.history.add(record));
+    this.sandbox = new Sandbox(scenario, (record) => {
+      this.records.push(record);
+      this.history.add(record);
+    });
     this.run = new LessonRun(lesson, this.history);
   }
 
@@ -118,6 +124,16 @@ export class Learner {
       clickedMs = nowMs + 1;
     }
     throw new Error(`step ${run.stepsDone + 1} stays open: ${this.address}`);
+  }
+
+  /** Plays to each stop that is left, and returns their times. */
+  async playToEnd(): Promise<readonly number[]> {
+    const timesMs: number[] = [];
+    while (!this.run.isFinished) timesMs.push(await this.playToStop());
+
+    // A message is recorded when it arrives.
+    await this.wait(200);
+    return timesMs;
   }
 
   /** Solves steps until `steps` are done, or the lesson shows a wrong turn. */

@@ -178,6 +178,13 @@ export class Moment {
     return new Set(ends).size === 1 && this.hasCaughtUp(begin);
   }
 
+  /** Whether all members have synced and committed the leader's whole log, and it knows that. */
+  get isAtRest(): boolean {
+    const { lastIndex, peers = [] } = this.viewOf(this.leader ?? "");
+    const indexes = this.#memberViews.flatMap((view) => [view.durableIndex, view.commitIndex]);
+    return [...indexes, ...peers.map((peer) => peer.matchIndex)].every((one) => one === lastIndex);
+  }
+
   get #memberViews(): readonly NodeView[] {
     const members = this.nodes.filter((node) => this.membershipOf(node) !== undefined);
     return members.map((node) => this.viewOf(node));

@@ -199,6 +199,15 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     expect(errors.splice(0)).toEqual([]);
   });
 
+  it("is finished by a link that ends before the nodes are at rest", async () => {
+    if (student === undefined) return;
+    const run = "seed=1&do=4901.kill.n2,5052.start.n2&at=5271";
+
+    await student.page.goto(`${url}#lesson=kill&edition=${LESSON_EDITION}&answer=2&${run}`);
+
+    await student.lesson.getByText("All steps are done.").waitFor();
+  });
+
   it("gets no verdict on an old link, and goes back after a wrong turn", async () => {
     if (student === undefined) return;
     const { page, lesson } = student;

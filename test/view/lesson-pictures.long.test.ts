@@ -66,6 +66,13 @@ function expectEqualLogs(now: Picture, before: Picture): void {
   for (const { boxes } of now.rows) expect(names(boxes)).toEqual(names(leaderOf(now).boxes));
 }
 
+/** All rows have the same filled boxes, and the leader's labels agree with them. */
+function expectAtRest(now: Picture, before: Picture): void {
+  expectEqualLogs(now, before);
+  for (const row of now.rows) expect(thatAre("filled", row), row.node).toEqual(row.boxes);
+  expect(leaderOf(now).labels).toMatch(new RegExp(`n\\d and n\\d have #${committed(now)}$`, "m"));
+}
+
 /** None of the faint boxes that a node had is left in `row`. */
 function expectReplaced(row: Row, old: Row): void {
   const faint = names(thatAre("faint", old));
@@ -132,7 +139,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
       expect(leaderOf(now).term).toBeGreaterThan(downOf(now).term);
       expectKept(leaderOf(now), before);
     },
-    "the old leader as a follower, with what it missed": expectCaughtUp,
+    "the old leader as a follower, with what it missed": expectAtRest,
   },
   majority: {
     "a leader, and two nodes down": (now, before) => {
@@ -157,7 +164,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
       expect(leaderOf(now).term).toBeGreaterThan(cutOffOf(now).term);
     },
     "the old leader as a follower, without its faint entries": (now, before) => {
-      expectCaughtUp(now, before);
+      expectAtRest(now, before);
       expectReplaced(rowOf(now, cutOffOf(before)), cutOffOf(before));
     },
   },
@@ -180,7 +187,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
       expect(news(now, before)).toContain(`${old.node} refuses`);
       expectReplaced(rowOf(now, old), old);
     },
-    "three equal logs": expectEqualLogs,
+    "three equal logs": expectAtRest,
   },
   pause: {
     "the old leader paused, and a leader of a later term": (now, before) => {
@@ -239,7 +246,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
       expect(now.rows.flatMap((row) => thatAre("dashed", row))).toEqual([]);
       for (const row of now.rows) expectKept(row, { ...before, rows: [rowOf(before, row)] });
     },
-    "every box that was filled, in each row": (now, _before, first) => expectCaughtUp(now, first),
+    "every box that was filled, in each row": (now, _before, first) => expectAtRest(now, first),
   },
   stream: {
     "four messages on their way to each follower, and no answer": (now) => {
@@ -278,7 +285,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
       expect(lastFilled(leaderOf(now))).toBeGreaterThan(lastFilled(cutOffOf(now)));
     },
     "the reader further on": (now, before) => {
-      expectLed(now, 2);
+      expectAtRest(now, before);
       expect(readerOf(now)).toBeGreaterThan(readerOf(before));
     },
   },
@@ -365,7 +372,7 @@ const PICTURES: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
     },
     "the follower with a snapshot, and the entries after it": (now, before) => {
       const back = rowOf(now, downOf(before));
-      expectCaughtUp(now, before);
+      expectAtRest(now, before);
       expect(back.labels).toContain("snapshot");
       expect(firstIndexOf(back)).toBeGreaterThan(downOf(before).boxes.length + 1);
     },

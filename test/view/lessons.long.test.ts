@@ -136,6 +136,16 @@ describe("lessons", () => {
     expect(learner.run.isFinished).toBe(true);
   });
 
+  it("end although a slow disk keeps the nodes from coming to rest", async () => {
+    const learner = await Learner.begin("kill");
+    await learner.solveUntil(2);
+    await learner.play([on("slow-disk", "n3"), 500]);
+
+    await learner.solve();
+
+    expect(learner.run.isFinished).toBe(true);
+  });
+
   it("undo a step when the learner goes back before it and does something else", async () => {
     const learner = await Learner.begin("kill");
     const { run, history, sandbox } = learner;

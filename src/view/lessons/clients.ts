@@ -67,6 +67,7 @@ export const READER: Lesson = {
       watch: () => (now) => now.isLevel && unreadRecords(now) <= UNREAD_MAX,
     },
   ],
+  endsAtRest: true,
   scenario: { seed: 8, nodes: 3, actions: [], variant: "kept" },
   startMs: 4000,
   controls: ["isolate"],

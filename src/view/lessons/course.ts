@@ -60,6 +60,8 @@ export const COURSE: readonly Lesson[] = CHAPTERS.flatMap(({ lessons }) => lesso
 
 /** The history is judged at this interval, whatever the speed at which it is shown. */
 const JUDGED_EVERY_MS = 5;
+/** Under load or with a slow disk the nodes may never rest, so a lesson waits only this long. */
+const REST_WITHIN_MS = 1000;
 
 /** A run that ends where a step begins. */
 export interface RewindRun {
@@ -78,16 +80,21 @@ export class LessonRun {
   readonly #history: SceneHistory;
   readonly #startMs: number;
   readonly #isReal: boolean;
+  readonly #linkMs: number;
   /** The time at which each finished step was done. */
   #doneMs: number[] = [];
   /** The last moment that was judged. */
   #judgedMs: number;
   #forks: number;
 
-  /** `realStartMs` is the time at which the lesson begins on real nodes. A sandbox has none. */
-  constructor(lesson: Lesson, history: SceneHistory, realStartMs?: number) {
+  /**
+   * @param realStartMs The time at which the lesson begins on real nodes. A sandbox has none.
+   * @param linkMs The time of the link that opened the run. Up to there, no step waits for a rest.
+   */
+  constructor(lesson: Lesson, history: SceneHistory, realStartMs?: number, linkMs = 0) {
     const startMs = realStartMs ?? lesson.startMs;
     this.#isReal = realStartMs !== undefined;
+    this.#linkMs = linkMs;
     this.lesson = lesson;
     this.#history = history;
     this.#startMs = startMs;
@@ -119,7 +126,7 @@ export class LessonRun {
   /** Judges as `judge` does, but no further than the end of the current step. */
   judgeStep(untilMs: number): boolean {
     this.#undoForked();
-    const isDone = this.lesson.steps[this.stepsDone]?.watch(this.#beginOf(this.stepsDone));
+    const isDone = this.#watchStep();
     if (isDone === undefined) return false;
 
     const lastMs = Math.min(untilMs, this.#history.endMs) - JUDGED_EVERY_MS;
@@ -187,6 +194,20 @@ export class LessonRun {
     return commands.map((command) =>
       command.replace(/FOLLOWERS?|STOPPED/, (word) => nodesFor(word, now).join(" ")),
     );
+  }
+
+  /** Returns the check of the current step, or undefined if the lesson is finished. */
+  #watchStep(): ((now: Moment) => boolean) | undefined {
+    const { steps, endsAtRest } = this.lesson;
+    const begin = this.#beginOf(this.stepsDone);
+    const isDone = steps[this.stepsDone]?.watch(begin);
+    const waits = endsAtRest === true && !this.#isReal && this.stepsDone === steps.length - 1;
+    if (isDone === undefined || !waits) return isDone;
+
+    const isOverdue = (since: Moment): boolean => since.timeMs > begin.timeMs && isDone(since);
+    return (now) =>
+      isDone(now) &&
+      (now.timeMs <= this.#linkMs || now.isAtRest || isOverdue(now.earlier(REST_WITHIN_MS)));
   }
 
   #beginOf(step: number): Moment {

@@ -36,6 +36,11 @@ export interface Lesson {
   /** Which part of the lesson is Balsa's own choice. */
   readonly balsa: string;
   readonly steps: readonly LessonStep[];
+  /**
+   * True if the last step says that a node has caught up. In a sandbox, its tick then waits until
+   * all rows look alike. That has no part in the verdict on a link.
+   */
+  readonly endsAtRest?: true;
   /** The simulated nodes with which the lesson begins. */
   readonly scenario: Scenario;
   /** The simulated time at which the lesson begins. */

@@ -108,6 +108,7 @@ export const LOG_MATCHING: Lesson = {
       watch: (begin) => (now) => now.hasEqualLogs(begin),
     },
   ],
+  endsAtRest: true,
   scenario: { seed: 1, nodes: 3, actions: [], variant: "kept" },
   startMs: 3000,
   controls: ["kill", "isolate", "more"],

@@ -252,7 +252,8 @@ export class Viewer {
     }
 
     if (this.isOfOtherEdition) return;
-    this.lesson = new this.#LessonRun(lesson, this.history, this.isSandbox ? undefined : Infinity);
+    const realStartMs = this.isSandbox ? undefined : Infinity;
+    this.lesson = new this.#LessonRun(lesson, this.history, realStartMs, atMs);
   }
 
   /** Whether the address is the link of a student who has answered in another edition. */

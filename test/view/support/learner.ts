@@ -27,20 +27,20 @@ export class Learner {
   readonly wrongTurns = new Set<string>();
   #scenario: Scenario;
 
-  private constructor(lesson: Lesson, scenario: Scenario) {
+  private constructor(lesson: Lesson, scenario: Scenario, linkMs?: number) {
     this.#scenario = scenario;
     this.sandbox = new Sandbox(scenario, (record) => {
       this.records.push(record);
       this.history.add(record);
     });
-    this.run = new LessonRun(lesson, this.history);
+    this.run = new LessonRun(lesson, this.history, undefined, linkMs);
   }
 
   /** Opens a lesson at its beginning, or as a link to a later moment does. */
   static async begin(id: string, link?: { scenario: Scenario; atMs: number }): Promise<Learner> {
     const lesson = COURSE.find((one) => one.id === id);
     if (lesson === undefined) throw new Error(`there is no lesson ${id}`);
-    const learner = new Learner(lesson, link?.scenario ?? lesson.scenario);
+    const learner = new Learner(lesson, link?.scenario ?? lesson.scenario, link?.atMs);
     await learner.wait(link?.atMs ?? lesson.startMs);
     return learner;
   }

@@ -69,7 +69,7 @@ async function takeSnapshots(page: Page, cluster: TemporaryCluster): Promise<voi
   const empty = { text: expect.stringContaining("holds no record"), freesNothing: true };
   expect(await click("snapshot?log=snapshot-demo")).toEqual(empty);
   expect(await click("snapshot?log=snapshot-demo@1")).toEqual({
-    text: expect.stringMatching(/^log snapshot-demo@1: took a snapshot.*cleanup.policy=delete/s),
+    text: expect.stringMatching(/^n\d deleted nothing from the log snapshot-demo@1, [^.\n]*\.$/),
     freesNothing: true,
   });
   const demo = { log: "snapshot-demo-2" };

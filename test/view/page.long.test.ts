@@ -420,7 +420,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
 
     // The first snapshot may compact the log. The second has nothing to free.
     const note = page.getByRole("region", { name: "Snapshot" });
-    for (const text of [/ freed /, /no record is new/]) {
+    for (const text of [/ deleted /, / deleted nothing /]) {
       await page.getByRole("button", { name: "Snapshot", exact: true }).click();
       await note.getByText(text).waitFor();
     }

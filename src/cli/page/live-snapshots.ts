@@ -5,7 +5,7 @@ import type { LogSettings } from "../../common/log-settings.ts";
 import { exactName } from "../../common/partition-name.ts";
 import type { SnapshotResult } from "../../common/scene/scene.ts";
 import { RequestError, type SnapshotSource } from "../../view/server.ts";
-import { triggeredText } from "../output/snapshot-text.ts";
+import { snapshotAnswer } from "../../view/snapshot-answer.ts";
 import { requestErrorOf } from "./request-error.ts";
 
 const LIMIT = { timeoutMs: 10_000 } as const;
@@ -55,7 +55,7 @@ export class LiveSnapshots implements SnapshotSource {
       const { deletedSegments, reason } = taken.cleanup ?? {};
       const isPending = reason === "in progress" || reason === "follower";
       return {
-        text: messageAbout(log, triggeredText(taken)),
+        text: snapshotAnswer(log, taken),
         freesNothing: deletedSegments === 0 && !isPending,
       };
     });

@@ -31,7 +31,7 @@ const WRONG_WAYS: readonly [id: string, what: string, right: number, (Action | n
     [on("kill", "leader"), 900, on("kill", "leader")],
   ],
   ["partition", "isolates a follower", 0, [on("isolate", "n1"), on("append")]],
-  ["partition", "reconnects after 60 ms", 1, [60, on("reconnect")]],
+  ["partition", "reconnects before the others have a leader", 1, [on("reconnect")]],
   ["matching", "reconnects without a third election", 2, [on("reconnect")]],
   ["pause", "pauses a follower", 0, [on("pause", "n1")]],
   ["pause", "kills the leader", 0, [on("kill", "leader")]],

@@ -71,7 +71,7 @@ export class Learner {
   async wait(ms: number): Promise<void> {
     const { sandbox, history, run } = this;
     const fromMs = sandbox.nowMs;
-    await sandbox.runTo(fromMs + ms);
+    await this.#runTo(fromMs + ms);
     history.add({ kind: "time", timeMs: sandbox.nowMs });
     for (let passedMs = 0; passedMs < ms; passedMs += LOOK_EVERY_MS) {
       run.judge(fromMs + Math.min(ms, passedMs + LOOK_EVERY_MS));
@@ -114,7 +114,7 @@ export class Learner {
     const beganMs = sandbox.nowMs;
     let clickedMs = -Infinity;
     for (let nowMs = beganMs; nowMs < beganMs + STEP_MS_MAX; nowMs++) {
-      await sandbox.runTo(nowMs);
+      await this.#runTo(nowMs);
       history.add({ kind: "time", timeMs: nowMs });
       if (run.judgeStep(nowMs)) return nowMs;
       if (nowMs < clickedMs + APPEND_AGAIN_MS) continue;
@@ -139,6 +139,13 @@ export class Learner {
   /** Solves steps until `steps` are done, or the lesson shows a wrong turn. */
   async solveUntil(steps = this.run.lesson.steps.length): Promise<void> {
     while (this.run.stepsDone < steps && this.run.wrongTurn === undefined) await this.solve();
+  }
+
+  /** A simulation stops only at an event, but the page stops at the exact time. */
+  #runTo(timeMs: number): Promise<void> {
+    const { sandbox } = this;
+    if (timeMs > sandbox.nowMs) sandbox.simulation.time.plan(timeMs - sandbox.nowMs, () => {});
+    return sandbox.runTo(timeMs);
   }
 
   /** Returns the learner who has taken the way back that the lesson offers. */

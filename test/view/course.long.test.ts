@@ -1,4 +1,4 @@
-import { afterAll, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 import { COURSE } from "../../src/view/lessons/course.ts";
 import { LESSON_EDITION } from "../../src/view/page/address.ts";
 import {
@@ -197,6 +197,25 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     await student.click("Close the details");
     await page.locator("#timeline").waitFor();
     expect(errors.splice(0)).toEqual([]);
+  });
+
+  it("sees every record that a compaction keeps, also in a small window", async () => {
+    if (browser === undefined) return;
+    const page = await openPage(browser, errors);
+    onTestFinished(() => page.close());
+    await page.setViewportSize({ width: 1024, height: 768 });
+    const appends = "2801.append,3102.append,3227.append,3528.append";
+
+    await page.goto(
+      `${url}#seed=1&variant=compact&do=${appends}&entry=n1&panel=compaction&at=3651`,
+    );
+    await page.getByText("2 of 2").waitFor();
+    await page.locator(".key-grid tfoot .kept").first().waitFor();
+
+    const hidden = `[...document.querySelectorAll(".key-grid .kept")]
+      .filter((one) => one.getBoundingClientRect().right > inspector.getBoundingClientRect().right)
+      .map((one) => one.title)`;
+    expect(await page.evaluate(hidden)).toEqual([]);
   });
 
   it("is finished by a link that ends before the nodes are at rest", async () => {

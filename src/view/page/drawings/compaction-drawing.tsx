@@ -137,7 +137,9 @@ function KeyGrid({ drawing: { keys, records } }: { readonly drawing: CompactionD
     <td key={record.offset}>
       {isThere && (
         <span class={`part ${record.isKept ? "kept" : "dropped"}`} title={fateOf(record)}>
-          {offsetText(record.offset)}
+          <span style={{ "--letters": offsetText(record.offset).length }}>
+            {offsetText(record.offset)}
+          </span>
         </span>
       )}
     </td>

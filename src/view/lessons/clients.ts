@@ -98,7 +98,7 @@ export const EXACTLY_ONCE: Lesson = {
     "not, the record may be lost. So the client numbers its records, and the numbers are stored " +
     "in the log.",
   watchFor: [
-    "“What happened” says for which appends the client has no answer.",
+    "“What happened” says for how many appends the client has no answer.",
     "Then it says what the client found out about each of them.",
   ],
   question: {

@@ -25,6 +25,11 @@ const TOOLS = {
     project: "scripts",
     run: ["dist/scripts/dashboard.js"],
   },
+  screenshots: {
+    summary: "draws the manual's screenshots of the web UI",
+    run: [...VITEST, "long:other", "test/view/screenshots.long.test.ts"],
+    env: { SCREENSHOTS: "docs/images" },
+  },
   campaign: {
     summary: "runs 20 000 seeds of the simulator",
     project: "scripts",

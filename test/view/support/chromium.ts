@@ -13,6 +13,8 @@ const CHROMIUM = process.env["CHROMIUM"] ?? (existsSync(SHELL) ? SHELL : BROWSER
 const FLAGS = [
   // Tests run as root in CI, where the sandbox of Chromium does not work.
   "--no-sandbox",
+  // Otherwise the shades at the edges in a screenshot depend on what was drawn there before.
+  "--disable-partial-raster",
   // The other flags save CPU time. The page needs no emulated graphics card.
   "--disable-gpu",
   "--disable-software-rasterizer",

@@ -1,4 +1,4 @@
-import { afterAll, describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 import { COURSE } from "../../src/view/lessons/course.ts";
 import {
   findChromium,
@@ -11,6 +11,7 @@ import { untilDrawn } from "./support/crowded-stage.ts";
 import { Learner } from "./support/learner.ts";
 
 const browser = await findChromium();
+const WINDOW = { width: 1024, height: 768 };
 
 /**
  * This script draws the stage with and without what flies, and returns the entries and words whose
@@ -89,7 +90,7 @@ describe.skipIf(browser === undefined)("when time stops, nothing that flies cove
   const errors: string[] = [];
   const page = await openPage(browser, errors);
   await page.addInitScript(NO_WORKER);
-  await page.setViewportSize({ width: 1024, height: 768 });
+  await page.setViewportSize(WINDOW);
   await page.goto(url);
 
   afterAll(async () => {
@@ -121,6 +122,17 @@ describe.skipIf(browser === undefined)("when time stops, nothing that flies cove
       expect.soft(await coveredAt(timeMs), steps[at]?.text).toEqual([]);
     }
     expect(errors.splice(0)).toEqual([]);
+  });
+
+  it("an entry or a word on a phone, where eight messages must find room", async () => {
+    await page.setViewportSize({ width: 390, height: 844 });
+    onTestFinished(() => page.setViewportSize(WINDOW));
+    const learner = await Learner.begin("stream");
+    const [timeMs = 0] = await learner.playToEnd();
+
+    await show(learner);
+
+    expect(await coveredAt(timeMs)).toEqual([]);
   });
 
   it("an entry or a word while a snapshot travels", async () => {

@@ -1,4 +1,5 @@
 import type { Lane, Layout, Way } from "./layout.ts";
+import type { LogSpan } from "./log-axis.ts";
 import type { Pen } from "./pen.ts";
 import type { Area } from "./selection.ts";
 
@@ -19,14 +20,23 @@ export class FreePlaces {
   readonly #taken: Area[];
 
   /** Create it when all else is drawn. `spots` are the areas of what the user can point at. */
-  constructor(pen: Pen, layout: Layout, lanes: readonly Lane[], spots: readonly Area[]) {
+  constructor(
+    pen: Pen,
+    layout: Layout,
+    axis: LogSpan,
+    lanes: readonly Lane[],
+    spots: readonly Area[],
+  ) {
     const { logLeft: x, cellHeight, isSmall } = layout;
     const width = pen.width - x;
-    // The empty part of a log is taken too, because a message there would look like an entry.
-    const rows = lanes.flatMap(({ top, cellY }) => [
-      { x, y: top, width, height: isSmall ? cellY - top : HEAD_PX },
-      { x, y: cellY - OUTLINE_PX, width, height: cellHeight + 2 * OUTLINE_PX },
-    ]);
+    const rows = lanes.flatMap(({ top, cellY, view: { lastIndex = 0 } }) => {
+      // A message at the end of a log could be taken for an entry, but a phone needs that room.
+      const logWidth = isSmall ? axis.x(lastIndex + 1) + OUTLINE_PX - x : width;
+      return [
+        { x, y: top, width, height: isSmall ? cellY - OUTLINE_PX - top : HEAD_PX },
+        { x, y: cellY - OUTLINE_PX, width: logWidth, height: cellHeight + 2 * OUTLINE_PX },
+      ];
+    });
 
     this.#pen = pen;
     this.#taken = [...rows, ...pen.signs, ...spots];

@@ -99,7 +99,7 @@ export class Stage {
     for (const lane of lanes) this.#drawLane(pen, axis, lane, scene);
 
     // A moving message may pass over anything, but a still picture must stay readable.
-    const free = scene.isPlaying ? undefined : new FreePlaces(pen, layout, lanes, this.spots);
+    const free = scene.isPlaying ? undefined : new FreePlaces(pen, layout, axis, lanes, this.spots);
     const laneNamed = (name: string): Lane | undefined => lanes.find(({ node }) => node === name);
 
     const shortestMs = scene.isLive && scene.isPlaying ? LIVE_LINGER_MS : 0;

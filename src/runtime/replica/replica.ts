@@ -103,36 +103,48 @@ export class Replica implements ReplicaApi {
     this.leader = context.leader;
     this.state = context.state;
 
-    // Reads, appends and the messages of peers.
+    // Reads, appends and the messages of peers. A part gets a function for one that is built later.
     this.reader = new LogReader(context);
-    this.proposals = new ProposalQueue(context, this.reader.gate, this);
+    this.proposals = new ProposalQueue(context, this.reader.gate, () => this.features);
     this.messages = new PeerMessages(context);
     this.settings = new Settings(context, this.proposals);
     this.#version = new VersionFollower(context);
     this.duties = new LeaderDuties(context, this.proposals, () => this.queues.timeJumped());
     this.rolls = new Rolls(context, this.proposals);
 
-    const features = new Features(context, this);
+    const { messages, proposals, reader, rolls, settings } = this;
+    const features = new Features(context, {
+      proposals,
+      reader,
+      rolls,
+      settings,
+      fitness: () => this.fitness,
+      snapshotReceiver: () => this.snapshotReceiver,
+      truncation: () => this.truncation,
+      orderDueWork: () => this.orderDueWork(),
+    });
+    const { compactedKeys, cursors, keyIndex, purges, queues, retention, stoppedState } = features;
     this.features = features;
     this.checkHeaders = features.checkHeaders;
-    this.compactedKeys = features.compactedKeys;
-    this.keyIndex = features.keyIndex;
+    this.compactedKeys = compactedKeys;
+    this.keyIndex = keyIndex;
     this.consumers = features.consumers;
-    this.cursors = features.cursors;
-    this.queues = features.queues;
+    this.cursors = cursors;
+    this.queues = queues;
     this.dueWork = features.dueWork;
-    this.retention = features.retention;
+    this.retention = retention;
     this.rest = context.rest;
 
     // Committed entries change the state, whose checkpoints let the log be truncated.
     const pins = new TransferPins((worthBytes) => maxTransferPinBytes(context, worthBytes));
-    this.truncation = new Truncation(context, this, pins, features.tier);
+    const truncating = { compactedKeys, proposals, retention, rolls };
+    this.truncation = new Truncation(context, truncating, pins, features.tier);
     this.#applier = new Applier(context, this.truncation.checkpointer, (index, term) =>
       this.#applied(index, term),
     );
 
     // Other nodes supply what is corrupt or missing.
-    this.#entryRepair = new EntryRepair(context, this.#applier, this.reader.gate);
+    this.#entryRepair = new EntryRepair(context, this.#applier, reader.gate);
     this.fileRepair = new FileRepair(context, this.truncation);
     this.fileServer = new FileServer(context);
     this.snapshotSender = new SnapshotSender(context, pins, this.fileRepair);
@@ -143,23 +155,44 @@ export class Replica implements ReplicaApi {
     );
 
     // An operator trims the log, and changes its leader and its members.
-    const { purges, retention, stoppedState } = features;
-    const { proposals, rolls } = this;
     const commanded = { proposals, purges, retention, rolls, stoppedState };
     this.maintenance = new MaintenanceCommands(context, commanded, this.truncation, [
       this.snapshotSender,
       this.snapshotReceiver,
       this.fileRepair,
     ]);
-    this.transfer = new LeadershipTransfer(context, this.proposals);
-    this.members = new MemberChanges(context, this.proposals, this.transfer, this.snapshotSender);
+    this.transfer = new LeadershipTransfer(context, proposals);
+    this.members = new MemberChanges(context, proposals, this.transfer, this.snapshotSender);
     this.committedMembers = new CommittedMembers(context, this.members, restored.configurations);
 
     // A guard and an observer watch all of that.
-    this.fitness = new Fitness(context, this, features.tier);
-    this.reports = new ReplicaReports(context, this, features, restored.committed?.index ?? 0);
+    const { fileRepair, snapshotReceiver, snapshotSender, transfer, truncation } = this;
+    const standstill = () => this.reports.standstill;
+    const guarded = { compactedKeys, fileRepair, keyIndex, queues, reader, standstill, transfer };
+    this.fitness = new Fitness(context, guarded, features.tier);
+    const observed = {
+      compactedKeys,
+      core,
+      cursors,
+      fileRepair,
+      fitness: this.fitness,
+      keyIndex,
+      messages,
+      proposals,
+      queues,
+      reader,
+      retention,
+      settings,
+      snapshotSender,
+      truncation,
+    };
+    this.reports = new ReplicaReports(context, observed, features, restored.committed?.index ?? 0);
 
-    this.#effects = new Effects(context, this, this.#applier);
+    this.#effects = new Effects(
+      context,
+      { messages, proposals, queues, reader, snapshotReceiver, snapshotSender, transfer },
+      this.#applier,
+    );
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
     this.#applier.recovered(restored);

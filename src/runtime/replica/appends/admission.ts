@@ -46,7 +46,7 @@ export class Admission {
   /** Undefined until the first append with a condition on a key arrives. */
   #keys: StampedKeys | undefined;
 
-  constructor(context: ReplicaContext, indexes: KeyIndexes, fences: ProducerFences) {
+  constructor(context: ReplicaContext, indexes: () => KeyIndexes, fences: ProducerFences) {
     this.#context = context;
     this.#index = new CommittedKeys(context, indexes);
     this.#fences = fences;

@@ -27,7 +27,7 @@ export interface KeyIndexes {
 /** Finds the newest committed record of a key for a condition, which cannot wait for the answer. */
 export class CommittedKeys {
   readonly #scheduler: ReplicaContext["scheduler"];
-  readonly #indexes: KeyIndexes;
+  readonly #indexes: () => KeyIndexes;
   /** Holds the blocks that were loaded for the next appends. */
   #search: KeySearch | undefined;
   /** The appends for which the disk was read. None waits twice, so the queue always moves. */
@@ -38,8 +38,7 @@ export class CommittedKeys {
    */
   #prefetched = 0;
 
-  /** @param indexes has its members only later, because features are built after the proposals */
-  constructor({ scheduler }: ReplicaContext, indexes: KeyIndexes) {
+  constructor({ scheduler }: ReplicaContext, indexes: () => KeyIndexes) {
     this.#scheduler = scheduler;
     this.#indexes = indexes;
   }
@@ -49,23 +48,23 @@ export class CommittedKeys {
    * which creates an error object whenever the index is behind.
    */
   hasReached(offset: Offset): boolean {
-    const { compactedKeys, keyIndex } = this.#indexes;
+    const { compactedKeys, keyIndex } = this.#indexes();
     const index = keyIndex.isOn ? keyIndex : compactedKeys;
     return index.position >= offset && index.problem(offset) === undefined;
   }
 
   /** Returns an error if `newest` does not know all records below `offset`. */
   problem(offset: Offset): LogError | undefined {
-    const { compactedKeys, keyIndex } = this.#indexes;
+    const { compactedKeys, keyIndex } = this.#indexes();
     return (keyIndex.isOn ? keyIndex : compactedKeys).problem(offset);
   }
 
   unlessTrimmed(record: NewestRecord): NewestRecord | undefined {
-    return this.#indexes.compactedKeys.unlessTrimmed(record);
+    return this.#indexes().compactedKeys.unlessTrimmed(record);
   }
 
   newest(key: Uint8Array): NewestRecord | LogError | undefined {
-    const { compactedKeys, keyIndex } = this.#indexes;
+    const { compactedKeys, keyIndex } = this.#indexes();
     if (!keyIndex.isOn) return compactedKeys.newest(key);
     const found = keyIndex.newestNow(key, keyIndex.search(this.#search));
     return found === ON_DISK ? NOT_LOADED : found;
@@ -82,7 +81,7 @@ export class CommittedKeys {
     at: number,
     isAsked: (key: Uint8Array) => boolean,
   ): Promise<void> | undefined {
-    const history = this.#indexes.keyIndex;
+    const history = this.#indexes().keyIndex;
     const first = appends[at] as ProposedEntry;
     if (!history.isOn) return undefined;
 

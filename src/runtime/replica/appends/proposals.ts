@@ -76,7 +76,7 @@ export class ProposalQueue {
   #isLoading = false;
 
   /** @param gate confirms that this node still leads */
-  constructor(context: ReplicaContext, gate: ReadGate, indexes: KeyIndexes) {
+  constructor(context: ReplicaContext, gate: ReadGate, indexes: () => KeyIndexes) {
     this.#context = context;
     this.admission = new Admission(context, indexes, this.#fences);
     this.#key = new LeaderKey(context);

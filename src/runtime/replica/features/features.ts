@@ -28,10 +28,10 @@ interface ReplicaParts {
   readonly proposals: ProposalQueue;
   readonly settings: Settings;
   readonly rolls: Rolls;
-  // The parts below are built after the features, so no constructor may read them.
-  readonly truncation: Truncation;
-  readonly snapshotReceiver: SnapshotReceiver;
-  readonly fitness: FitnessApi;
+  // These are functions, because the parts are built after the features.
+  truncation(): Truncation;
+  snapshotReceiver(): SnapshotReceiver;
+  fitness(): FitnessApi;
   orderDueWork(): void;
 }
 
@@ -61,8 +61,8 @@ export class Features {
 
   constructor(context: ReplicaContext, replica: ReplicaParts) {
     const { proposals, reader, rolls, settings } = replica;
-    const wakeDeletion = (): void => replica.truncation.wake();
-    const checkRetention = (): void => replica.truncation.checkSoon();
+    const wakeDeletion = (): void => replica.truncation().wake();
+    const checkRetention = (): void => replica.truncation().checkSoon();
     this.#context = context;
     this.#replica = replica;
 
@@ -70,14 +70,14 @@ export class Features {
     this.purges = new Purges(context, proposals, rolls);
     this.purgeDeadline = new PurgeDeadline(context, {
       get delay() {
-        return replica.truncation.cleaner.delay;
+        return replica.truncation().cleaner.delay;
       },
     });
     this.keyIndex = new KeyIndex(context, reader);
 
     this.consumers = new StoredConsumers(context, proposals, reader.gate, {
       holdTaken: checkRetention,
-      needsSource: (id) => replica.fitness.needsSource(id),
+      needsSource: (id) => replica.fitness().needsSource(id),
     });
     this.cursors = new Cursors(context, proposals, reader.gate, this.consumers);
     this.queues = new Queues(context, proposals, reader.gate, this.consumers);
@@ -121,7 +121,7 @@ export class Features {
     }
 
     // The receiver of snapshots takes part in purges.
-    const parts = [this.compactedKeys, this.keyIndex, this.#replica.snapshotReceiver];
+    const parts = [this.compactedKeys, this.keyIndex, this.#replica.snapshotReceiver()];
     for (const part of parts) part.applied();
     this.#recordWaiters = parts.filter((part) => part.waitsForRecords);
   }

@@ -51,7 +51,8 @@ interface Parts extends KeyIndexes {
   readonly fileRepair: FileRepair;
   readonly queues: Queues;
   readonly reader: LogReader;
-  readonly reports: { readonly standstill: string | undefined };
+  /** Returns why this node gets no committed entries, if that is so. */
+  readonly standstill: () => string | undefined;
   readonly transfer: LeadershipTransfer;
 }
 
@@ -107,9 +108,8 @@ export class Fitness implements FitnessApi {
     this.#watchLink();
     this.#considerHandOver();
 
-    const { reader, reports } = this.#parts;
-    const { standstill } = reports;
-    if (standstill !== undefined) reader.leftBehind(standstill);
+    const standstill = this.#parts.standstill();
+    if (standstill !== undefined) this.#parts.reader.leftBehind(standstill);
 
     // If the log has job queues, always ask for the next check soon. A queue may read its jobs from
     // another log, and only these checks notice when that other log fails.

@@ -14,9 +14,9 @@ import type { RemoteTier } from "../remote-storage/remote-tier.ts";
 import type { StoppedState } from "../state-machine/stopped-state.ts";
 
 interface ReplicaParts {
-  readonly truncation: Truncation;
   readonly proposals: ProposalQueue;
   readonly settings: Settings;
+  truncation(): Truncation;
   orderDueWork(): void;
 }
 
@@ -84,16 +84,16 @@ export class DueWork implements DueWorkApi {
   }
 
   hasOverdue(): boolean {
-    return this.#features.retention.overdue.exist(this.#replica.truncation);
+    return this.#features.retention.overdue.exist(this.#replica.truncation());
   }
 
   expireOverdue(): void {
-    this.#features.retention.overdue.expire(this.#replica.truncation);
+    this.#features.retention.overdue.expire(this.#replica.truncation());
   }
 
   isCleaning(): boolean {
     return (
-      this.#replica.truncation.cleaner.isRunning || this.#features.compactedKeys.delaysCompaction
+      this.#replica.truncation().cleaner.isRunning || this.#features.compactedKeys.delaysCompaction
     );
   }
 

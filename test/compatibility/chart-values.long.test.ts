@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
-const RELEASES = ["205b0aab", "1333caec"];
+const RELEASES = ["205b0aab", "1333caec", "965dfad4"];
 const FILES = ["deploy/values.yaml", "test/deploy/all-values.yaml"];
 
 /** The chart has changed these on purpose. All other fields must stay, or an upgrade may fail. */

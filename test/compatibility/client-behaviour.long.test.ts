@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster, type ProcessClusterOptions } from "../../src/chaos/process-cluster.ts";
-import type { Client, Log } from "../../src/index.ts";
+import type { Client, Log, LogRecord } from "../../src/index.ts";
 import { FakeBucket } from "../support/fake-bucket.ts";
 import { buildUnderTest } from "../support/previous-release.ts";
 import { eventually, LONG_RETRY, withinSomeLimit } from "../support/until.ts";
@@ -220,5 +220,31 @@ describe("a program on three nodes", () => {
     }
     await cluster.until(() => lengths.length === 40);
     expect(new Set(lengths)).toEqual(new Set([500_000]));
+  });
+});
+
+describe("a program of release 0.10.0", () => {
+  it("reads records by their offsets, also in a compacted log and after a trim", async () => {
+    const { client } = await realNode();
+    const prices = await client.logs.create("prices", { cleanupPolicy: "compact" }, CALL);
+    for (const log of [client, prices]) {
+      await log.producer().appendBatch(["a", "a", "b", "c"].map((key) => ({ key, value: key })));
+    }
+    const offsetsOf = async (records: Promise<LogRecord[]>) =>
+      (await records).map(({ offset }) => offset);
+
+    expect(await client.read(2, 1, { codec: codecs.text })).toMatchObject([{ value: "b" }]);
+    expect(await offsetsOf(client.read(1))).toEqual([1]);
+    expect(await offsetsOf(client.read(2, Infinity))).toEqual([2, 3]);
+    expect(await client.read(4, 10)).toEqual([]);
+
+    await prices.admin.triggerSnapshot(CALL);
+    expect(await offsetsOf(prices.read(0, 2))).toEqual([1, 2]);
+
+    await client.admin.trim(2, CALL);
+    await expect(client.read(1)).rejects.toMatchObject({
+      code: "OFFSET_TRIMMED",
+      logStartOffset: 2,
+    });
   });
 });

@@ -9,7 +9,7 @@ const COMMITS = RELEASES.map(({ commit }) => commit);
 const ENDS = COMMITS.filter((_, at) => at === 0 || at === COMMITS.length - 1);
 
 describe.each(byTier(ENDS, COMMITS))("a node of release %s", (commit) => {
-  it("serves read, although it knows neither a count nor the stream", async () => {
+  it("serves read, even if it knows neither a count nor the stream", async () => {
     await using cluster = await ProcessCluster.create({ size: 1 });
     await cluster.startAll(new PreviousRelease(commit).program);
     await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });

@@ -8,7 +8,7 @@ import { type Client, codecs } from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
 
-const RELEASES = ["205b0aab", "1333caec"];
+const RELEASES = ["205b0aab", "1333caec", "965dfad4"];
 const ORDERS = Array.from({ length: 40 }, (_, at) => `order ${at} `.padEnd(200, "."));
 
 /** Fills several segments and a compacted log. Without `close()`, the journal has the last ones. */

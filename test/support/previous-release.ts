@@ -21,6 +21,7 @@ export const RELEASES = [
   { commit: "bdace309", clusterVersion: 12 },
   { commit: "205b0aab", clusterVersion: 12 },
   { commit: "1333caec", clusterVersion: 13 },
+  { commit: "965dfad4", clusterVersion: 13 },
 ] as const;
 
 /** The exports of the package. An old release has only some of them. */

@@ -26,7 +26,7 @@ describe("the public surface", () => {
   it("has everything that a release had", async () => {
     const released = Surface.parse(readFileSync(LIST, "utf8"));
     if (process.env["UPDATE"] === "1") {
-      const { directory } = new PreviousRelease(RELEASES.at(-1)?.commit ?? "");
+      const { directory } = new PreviousRelease(RELEASES.at(-1)?.commit ?? "", { withTypes: true });
       writeFileSync(LIST, (await surfaceOf(directory, released)).text());
     }
     expect(released.missingIn(await surfaceOf(ROOT))).toEqual([]);

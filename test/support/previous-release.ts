@@ -39,24 +39,22 @@ const BUILD_STEPS = [
   "scripts/build-testing.mjs",
   "scripts/build-entries.mjs",
 ];
-/** Only `UPDATE=1`, which lists what the releases export, reads their declarations. */
-const WITH_TYPES = process.env["UPDATE"] === "1";
 /** The compiler makes the same JavaScript of a module without reading what it imports. */
 const WITHOUT_TYPES = { declaration: false, noResolve: true, lib: ["es5"], types: [] };
 /**
  * The configuration for building a release. It lies below `node_modules`, where the compiler emits
  * no excluded file, even if the program imports it.
  */
-const TSCONFIG = {
+const tsconfig = (withTypes: boolean) => ({
   extends: "./tsconfig.json",
   compilerOptions: {
     noCheck: true,
     sourceMap: false,
     jsx: "preserve",
-    ...(!WITH_TYPES && WITHOUT_TYPES),
+    ...(!withTypes && WITHOUT_TYPES),
   },
   exclude: [],
-};
+});
 
 /** A built package, as its users load it. */
 class Build {
@@ -92,9 +90,9 @@ class Build {
 
 /** An earlier release. It is built from this repository's history when it is first needed. */
 export class PreviousRelease extends Build {
-  constructor(commit: string) {
-    super(join(BUILDS, WITH_TYPES ? `${commit}.typed` : commit));
-    makeOnce(this.directory, (draft) => build(commit, draft));
+  constructor(commit: string, { withTypes = false } = {}) {
+    super(join(BUILDS, withTypes ? `${commit}.typed` : commit));
+    makeOnce(this.directory, (draft) => build(commit, draft, withTypes));
   }
 }
 
@@ -104,7 +102,7 @@ export function buildUnderTest(): Build {
   return commit === undefined ? new Build(ROOT) : new PreviousRelease(commit);
 }
 
-function build(commit: string, directory: string): void {
+function build(commit: string, directory: string, withTypes: boolean): void {
   const paths = ["src", "proto", "cluster", "scripts", "package.json", "tsconfig.json"];
   const input = execFileSync("git", ["archive", commit, ...paths], {
     cwd: ROOT,
@@ -112,7 +110,7 @@ function build(commit: string, directory: string): void {
   });
   execFileSync("tar", ["-x", "-C", directory], { input });
   const compiler = join(ROOT, "node_modules/.bin/tsc");
-  writeFileSync(join(directory, "tsconfig.release.json"), JSON.stringify(TSCONFIG));
+  writeFileSync(join(directory, "tsconfig.release.json"), JSON.stringify(tsconfig(withTypes)));
   execFileSync(compiler, ["-p", "tsconfig.release.json", "--singleThreaded"], {
     cwd: directory,
     stdio: "inherit",

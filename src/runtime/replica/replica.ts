@@ -166,27 +166,11 @@ export class Replica implements ReplicaApi {
     this.committedMembers = new CommittedMembers(context, this.members, restored.configurations);
 
     // A guard and an observer watch all of that.
-    const { fileRepair, snapshotReceiver, snapshotSender, transfer, truncation } = this;
+    const { fileRepair, snapshotReceiver, snapshotSender, transfer } = this;
     const standstill = () => this.reports.standstill;
     const guarded = { compactedKeys, fileRepair, keyIndex, queues, reader, standstill, transfer };
     this.fitness = new Fitness(context, guarded, features.tier);
-    const observed = {
-      compactedKeys,
-      core,
-      cursors,
-      fileRepair,
-      fitness: this.fitness,
-      keyIndex,
-      messages,
-      proposals,
-      queues,
-      reader,
-      retention,
-      settings,
-      snapshotSender,
-      truncation,
-    };
-    this.reports = new ReplicaReports(context, observed, features, restored.committed?.index ?? 0);
+    this.reports = this.#createReports(restored.committed?.index ?? 0);
 
     this.#effects = new Effects(
       context,
@@ -196,6 +180,26 @@ export class Replica implements ReplicaApi {
     core.attach((effect, payload) => this.#effects.run(effect, payload));
     this.leader.onChange((led) => this.#leaderChanged(led));
     this.#applier.recovered(restored);
+  }
+
+  #createReports(committedAtStart: number): ReplicaReports {
+    const observed = {
+      compactedKeys: this.compactedKeys,
+      core: this.core,
+      cursors: this.cursors,
+      fileRepair: this.fileRepair,
+      fitness: this.fitness,
+      keyIndex: this.keyIndex,
+      messages: this.messages,
+      proposals: this.proposals,
+      queues: this.queues,
+      reader: this.reader,
+      retention: this.retention,
+      settings: this.settings,
+      snapshotSender: this.snapshotSender,
+      truncation: this.truncation,
+    };
+    return new ReplicaReports(this.#context, observed, this.features, committedAtStart);
   }
 
   start(): void {

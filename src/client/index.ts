@@ -30,7 +30,6 @@ export type { BalsaLogs, CreateLogOptions, LogInfo, LogOptions, Logs } from "./a
 export { type ClientOptions, connect } from "./client.ts";
 export type { DelayOptions } from "./producer/delays.ts";
 export type {
-  BalsaGroup,
   GroupAppendOptions,
   GroupConsumer,
   GroupOptions,

@@ -81,8 +81,6 @@ export interface Client extends Log, AsyncDisposable {
 export interface BalsaClient extends Client, BalsaLog {
   log(name: string, options?: LogOptions): BalsaLog;
   readonly logs: BalsaLogs;
-  tail: BalsaLog["tail"];
-  group: BalsaLog["group"];
   on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaClient;
 }
 

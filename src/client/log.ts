@@ -14,20 +14,15 @@ import {
 } from "./connection/calls.ts";
 import type { LeaderInfo } from "./connection/endpoints.ts";
 import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
-import {
-  type BalsaGroup,
-  GROUP_OPTIONS,
-  type GroupConsumer,
-  type GroupOptions,
-  LogGroup,
-} from "./groups/group.ts";
+import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
-import type { MockArgument } from "./mock-argument.ts";
+import type { AlsoAccepted } from "./also-accepted.ts";
 import type { AnyNames } from "./usage-warnings.ts";
 import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
 import {
+  type AtOffset,
   TAIL_OPTIONS,
   type TailOptions,
   type WideTailOptions,
@@ -66,7 +61,9 @@ export interface Log {
    */
   readonly id: string | undefined;
   producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
-  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
+  tail<V = Uint8Array, Start = never, End = never>(
+    options?: WideTailOptions<V, AlsoAccepted<Start, number>, AlsoAccepted<End, AtOffset>>,
+  ): Tail<V>;
   /** Returns the log as a key-value map. The log needs compaction, or `key.index`. */
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
   /** Returns a member of a consumer group, whose position the log stores. */
@@ -93,24 +90,11 @@ export interface BalsaLog extends Log {
    * @param count default 1
    * @throws LogError OFFSET_TRIMMED if a forward read's offset is before the start of the log
    */
-  read<V = Uint8Array>(
-    offset: number | "start" | "end",
+  read<V = Uint8Array, const Offset = "end">(
+    offset: number | AlsoAccepted<Offset, "start" | "end">,
     count?: number,
     options?: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]>;
-  read<V = Uint8Array>(
-    offset: MockArgument,
-    count: never,
-    options?: ReadCallOptions<V>,
-  ): Promise<LogRecord<V>[]>;
-  read<V = Uint8Array>(
-    offset: number,
-    count?: number,
-    options?: ReadCallOptions<V>,
-  ): Promise<LogRecord<V>[]>;
-  tail<V = Uint8Array>(options?: WideTailOptions<V>): Tail<V>;
-  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
-  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): BalsaGroup<V>;
   on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaLog;
 }
 
@@ -169,7 +153,7 @@ export class LogHandle implements BalsaLog {
     return this.#producer(options, "append()");
   }
 
-  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): BalsaGroup<V> {
+  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V> {
     options ??= {};
     refuseMisspeltSource(options);
     this.#check("group()", options, GROUP_OPTIONS);

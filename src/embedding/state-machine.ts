@@ -1,6 +1,6 @@
-import type { MockArgument } from "../client/mock-argument.ts";
+import type { AlsoAccepted } from "../client/also-accepted.ts";
 import type { ConditionOptions } from "../client/producer/conditions.ts";
-import type { Appendable, AppendInput, LogRecord } from "../client/record.ts";
+import type { AppendInput, LogRecord } from "../client/record.ts";
 import type { Names } from "../client/usage-warnings.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { SavedState } from "../runtime/replica/features/state-machine/embedded-state.ts";
@@ -72,9 +72,10 @@ export interface StateNode<Result = unknown> {
    * @throws NotAppliedError if the record is written, but its result is missing
    * @throws LogError whose `outcome` says whether the record may have been written
    */
-  append(input: Appendable, options?: StateAppendOptions): Promise<Result>;
-  append(input: MockArgument, options: never): Promise<Result>;
-  append(input: AppendInput, options?: StateAppendOptions): Promise<Result>;
+  append<Input = never>(
+    input: AppendInput | AlsoAccepted<Input, string | Uint8Array>,
+    options?: StateAppendOptions,
+  ): Promise<Result>;
   /**
    * Resolves when this node's state includes everything that was appended on any node before the
    * call. A read of the state is then linearizable.

@@ -34,6 +34,7 @@ import {
   type ActivePeriod,
   unsettled,
 } from "./active-period.ts";
+import type { AlsoAccepted } from "../also-accepted.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
 import type { UsageWarnings, Names } from "../usage-warnings.ts";
 import {
@@ -140,8 +141,11 @@ export interface GroupConsumer<V = Uint8Array>
    * commit}, and the records are then delivered again, to this or another member. They are also
    * delivered again after a timeout or an abort, unless the loop's body repeats the append.
    */
-  append<W = V | string | Uint8Array>(
-    inputs: readonly AppendInput<NoInfer<W>>[],
+  append<W = V | string | Uint8Array, Input = never>(
+    inputs: readonly (
+      | AppendInput<NoInfer<W>>
+      | AlsoAccepted<Input, NoInfer<W> & (string | Uint8Array)>
+    )[],
     options: GroupAppendOptions<W>,
   ): Promise<AppendAck[]>;
   /** Sets the position of the group; the loop continues there. */
@@ -162,24 +166,11 @@ export interface GroupConsumer<V = Uint8Array>
   close(): Promise<void>;
 }
 
-/** A member as Balsa returns it. Later releases may add members to this type. */
-export interface BalsaGroup<V = Uint8Array> extends GroupConsumer<V> {
-  /** Does what {@link GroupConsumer.append} does. A string or bytes can stand for a record. */
-  append<W = V | string | Uint8Array>(
-    inputs: readonly Appendable<NoInfer<W>>[],
-    options: GroupAppendOptions<W>,
-  ): Promise<AppendAck[]>;
-  append<W = V | string | Uint8Array>(
-    inputs: readonly AppendInput<NoInfer<W>>[],
-    options: GroupAppendOptions<W>,
-  ): Promise<AppendAck[]>;
-}
-
 const COMMIT_EVERY_MS = 1000;
 /** The results of this many records fit into one entry if each has up to 4 KB. */
 const DEFAULT_MAX_RECORDS = 1000;
 
-export class LogGroup<V> implements BalsaGroup<V> {
+export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
   readonly #delayLimit: DelayLimit;
   /** The log that the group reads, which may be the group's own log. */

@@ -78,12 +78,17 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
   readonly timeoutMs?: number | undefined;
 }
 
+export interface AtOffset {
+  readonly offset: number;
+}
+
 /** The options of `tail`, in which both ends take an offset in both forms. */
-export interface WideTailOptions<V = Uint8Array> extends Omit<TailOptions<V>, "from" | "to"> {
+export interface WideTailOptions<V, Start = number, End = AtOffset>
+  extends Omit<TailOptions<V>, "from" | "to"> {
   /** Where the tail begins, as in {@link TailOptions.from}. A number is an offset. */
-  readonly from?: TailOptions["from"] | number;
+  readonly from?: TailOptions["from"] | Start;
   /** Where the tail ends, as in {@link TailOptions.to}. */
-  readonly to?: TailOptions["to"] | { readonly offset: number };
+  readonly to?: TailOptions["to"] | End;
 }
 
 export interface BatchesOptions {
@@ -150,7 +155,7 @@ export function withPlainPositions<V>(options: WideTailOptions<V>): TailOptions<
   };
 }
 
-function offsetInTo(to: { readonly offset: number }): number {
+function offsetInTo(to: AtOffset): number {
   const surplus = ["timestamp", "last"].find((name) => name in to);
   if (surplus !== undefined) {
     throw invalid(`to has both ${surplus} and offset`, "give only one, as in to: record.offset");

@@ -10,9 +10,9 @@ import type { MomentName } from "../../common/moments.ts";
 import type { Cancel, Random } from "../../common/ports.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { type BalsaClient, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
-import type { MockArgument } from "../../client/mock-argument.ts";
+import type { AlsoAccepted } from "../../client/also-accepted.ts";
 import type { Producer } from "../../client/producer/producer.ts";
-import { type Appendable, type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
+import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
 import type { SimHost } from "../../sim/cluster/host.ts";
 import { Simulation } from "../../sim/cluster/simulation.ts";
@@ -315,10 +315,10 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   }
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
-  append(input: Appendable, options?: TestLogOptions & ConditionOptions): Promise<AppendAck>;
-  append(input: MockArgument, options: never): Promise<AppendAck>;
-  append(input: AppendInput, options?: TestLogOptions & ConditionOptions): Promise<AppendAck>;
-  async append(input: Appendable, options?: TestLogOptions & ConditionOptions): Promise<AppendAck> {
+  async append<Input = never>(
+    input: AppendInput | AlsoAccepted<Input, string | Uint8Array>,
+    options?: TestLogOptions & ConditionOptions,
+  ): Promise<AppendAck> {
     const { log, ...call } = withLog(options);
     const isKnown = this.#producers.has(log);
     const producer = this.#producerOf(log, options?.log);

@@ -1,5 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import type { Cancel } from "../common/ports.ts";
+import { leaderIn } from "../runtime/node-api.ts";
 import { LEADERLESS_TIMEOUT_MS, type ServiceContext } from "./context.ts";
 
 /**
@@ -77,10 +78,12 @@ export class FollowerMonitor {
 
   /**
    * A leader whose link is saturated hears of its successor late or never. It may even go on
-   * leading in its old term.
+   * leading in its old term. A log that follows another node is left to `#check`.
    */
   #checkLink(): void {
-    if (this.#context.log.recoveredReplica?.fitness.isLinkSaturated !== true) return;
+    const { log } = this.#context;
+    if (log.recoveredReplica?.fitness.isLinkSaturated !== true) return;
+    if (log.healthy && leaderIn(log.status()) !== log.nodeId) return;
     this.#endCalls("NO_QUORUM", "has a slow link to the other nodes");
   }
 

@@ -40,6 +40,10 @@ describe("a tail on a follower", () => {
     expect(endOfTail((node, second) => second === 4 && loseLeader(node, 1))).toBeUndefined();
   });
 
+  it("goes on while it keeps up, even if the node's link is saturated by another log", () => {
+    expect(endOfTail((node) => Object.assign(node, { isLinkSaturated: true }))).toBeUndefined();
+  });
+
   it("ends if the node applies commits seconds late, but not after a short delay", () => {
     expect(endOfTail((node) => Object.assign(node, { lagMs: 2500 }))).toContain("is behind");
     expect(endOfTail((node) => Object.assign(node, { lagMs: 500 }))).toBeUndefined();

@@ -17,7 +17,7 @@ import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
 import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import type { AlsoAccepted } from "./also-accepted.ts";
-import type { AnyNames } from "./usage-warnings.ts";
+import { type AnyNames, looksLikeMilliseconds } from "./usage-warnings.ts";
 import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
@@ -41,6 +41,8 @@ import {
 
 const WITHOUT_KEY =
   'reads the records of all keys, because "key" has no value. To read all, leave "key" out.';
+const TIME_AS_OFFSET =
+  'reads the number in "from" as an offset. For a time, write from: { timestamp }.';
 
 export interface LogOffsets {
   /** The first offset that can be read. */
@@ -184,6 +186,9 @@ export class LogHandle implements BalsaLog {
     this.#check("tail()", options, TAIL_OPTIONS);
     if (lacksItsKey(options)) {
       this.#context.mistakes?.report("tail()", "empty key", () => WITHOUT_KEY);
+    }
+    if (looksLikeMilliseconds(given?.from)) {
+      this.#context.mistakes?.report("tail()", "time as offset", () => TIME_AS_OFFSET);
     }
     warnOfFurtherPartitions(this.#context, "reads");
     return new TailIterator<V>(this.#context, options);

@@ -281,6 +281,11 @@ export function looksLikeSeconds(time: unknown): boolean {
   return typeof number === "number" && number >= 1e9 && number < 1e10;
 }
 
+/** Whether a number is a date between 2001 and 2286 when read as milliseconds since 1970. */
+export function looksLikeMilliseconds(value: unknown): boolean {
+  return typeof value === "number" && looksLikeSeconds(value / 1000);
+}
+
 /** Accepts an object literal or an instance of the program's own class, but no signal or array. */
 function isOptions(value: NonNullable<unknown>): value is Record<string, unknown> {
   return typeof value === "object" && (value.constructor === Object || classOf(value) === "Object");

@@ -64,6 +64,18 @@ describe("A start time in seconds", () => {
   });
 });
 
+describe("A start time without its name", () => {
+  it("warns that it is read as an offset, unlike a large offset", async () => {
+    const { client } = await start();
+    const warningsAt = (from: unknown) => warningsOf(() => client.tail({ from: js(from) }));
+    expect(await warningsAt(5_000_000_000)).toEqual([]);
+    expect(await warningsAt({ offset: 1_769_860_800_000 })).toEqual([]);
+    expect(await warningsAt(1_769_860_800_000)).toEqual([
+      'tail() reads the number in "from" as an offset. For a time, write from: { timestamp }.',
+    ]);
+  });
+});
+
 describe("A setting that is spelt as on the command line", () => {
   it("is refused with its name in a program", async () => {
     const { client } = await start();

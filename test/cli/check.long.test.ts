@@ -93,6 +93,7 @@ describe("the advice while no node leads", () => {
   it("asks for a majority only if none is up", () => {
     expect(advice(["n2", "n3"])).toMatch(/^start n2 and n3: a majority of the voters must be up/);
     expect(advice(["n3"])).toMatch(/^a majority is up \(n1 and n2\), .*`balsa why leader n1`$/);
+    expect(advice(["n3"])).toContain("if that lasts, start n3, or run");
   });
 
   it("names a node that is up without a vote, if its vote is needed", () => {

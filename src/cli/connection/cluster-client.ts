@@ -158,8 +158,10 @@ export function whyNoneIsElected(nodes: readonly WireNodeStatus[]): string | und
   }
 
   const voting = up.filter((node) => !absent.includes(node)).map(({ nodeId }) => nodeId);
+  const down = voters.filter((node) => !up.includes(node)).map(({ nodeId }) => nodeId);
+  const start = down.length === 0 ? "" : `start ${joinNames(down)}, or `;
   return (
     `a majority is up (${joinNames(voting)}), but has elected no leader yet; ` +
-    `if that lasts, run \`balsa why leader ${voting[0]}\``
+    `if that lasts, ${start}run \`balsa why leader ${voting[0]}\``
   );
 }

@@ -12,7 +12,7 @@ import type { CompactionWorkers } from "../storage/compaction/index.ts";
 import type { FileSystem } from "../storage/disk/file-system.ts";
 import type { PayloadCipher } from "../storage/encryption/payload-cipher.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
-import type { LogTransport, PeerTransport } from "../transport/peer-transport.ts";
+import type { Handshake, LogTransport, PeerTransport } from "../transport/peer-transport.ts";
 import type { BudgetOptions, NodeBudgets } from "./budgets/budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./observers/metrics/metrics.ts";
@@ -93,6 +93,8 @@ interface Surroundings {
   readonly compactionWorkers?: CompactionWorkers;
   /** A hook for checkers. It sees the entries that this node creates as the leader of a log. */
   readonly observeEntries?: ((frames: FrameBlock, log: LogRef) => void) | undefined;
+  /** A hook for checkers. It sees each answer from which this node may take a peer's disk mark. */
+  readonly observeHandshake?: ((answer: Handshake, log: LogRef) => void) | undefined;
 }
 
 /** Everything that the caller provides to start a node, besides its options. */

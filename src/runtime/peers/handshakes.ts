@@ -222,7 +222,10 @@ export class Handshakes {
 
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
-        if (answer !== undefined && isCurrent) await this.#validation.handshakeAnswered(answer);
+        if (answer !== undefined && isCurrent) {
+          this.#context.observeHandshake?.(answer, this.#context.logRef);
+          await this.#validation.handshakeAnswered(answer);
+        }
 
         const isThere =
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;

@@ -507,6 +507,7 @@ export class Simulation {
       observeEntries: (frames, log) => {
         for (const watcher of this.#logOf(log).watchers) watcher.created?.(frames);
       },
+      observeHandshake: (answer, log) => this.witnesses.answered(this.#logOf(log), nodeId, answer),
       atMoment:
         atMoment && ((moment) => process.whenThawed(() => process.alive && atMoment(host, moment))),
       halt,

@@ -5,7 +5,6 @@ import { checkCaller } from "../../transport/admission.ts";
 import type { LogMessage } from "../../transport/logs/log-stream.ts";
 import type { LogMultiplexer } from "../../transport/logs/multiplexer.ts";
 import {
-  type Handshake,
   isAnswer,
   type LinkProbe,
   type PeerHandler,
@@ -137,9 +136,6 @@ export class SimNetwork {
   onMessage: (message: DeliveredMessage) => void = () => undefined;
   /** Observes calls between nodes that got no answer in time. */
   onTimeout: (from: NodeId, to: NodeId) => void = () => undefined;
-  /** Observes the answer to a handshake when it reaches the caller. The default log has no id. */
-  onHandshake: (caller: NodeId, logId: LogId | undefined, answer: Handshake) => void = () =>
-    undefined;
   /** Observes snapshot transfers that continue an earlier one. */
   onResume: () => void = () => undefined;
   /** Decides whether a message is dropped just before it arrives. */

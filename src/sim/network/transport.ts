@@ -64,7 +64,6 @@ export class SimTransport implements PeerTransport {
     const channel = this.#started.logs.open(logId, handler);
     return {
       ...channel,
-      meet: (peer, ours, timeoutMs) => this.#observed(logId, channel.meet(peer, ours, timeoutMs)),
       close: () => {
         channel.close();
         if (!this.#started.alive) return;
@@ -91,14 +90,13 @@ export class SimTransport implements PeerTransport {
   }
 
   meet(peer: NodeId, ours: Handshake, timeoutMs: number): Promise<Handshake> {
-    const answer = this.#network.call(
+    return this.#network.call(
       this.#started,
       peer,
       timeoutMs,
       ({ handler }) => handler.meet(ours),
       ours.linkProbe,
     );
-    return ours.linkProbe === undefined ? this.#observed(undefined, answer) : answer;
   }
 
   /** The simulated network has no addresses: it delivers by name. */
@@ -126,14 +124,6 @@ export class SimTransport implements PeerTransport {
     if (this.#endpoint?.alive === true) this.#network.detach(this.#nodeId);
     this.#endpoint?.logs.close();
     return Promise.resolve();
-  }
-
-  #observed(logId: LogId | undefined, answer: Promise<Handshake>): Promise<Handshake> {
-    answer.then(
-      (theirs) => this.#network.onHandshake(this.#nodeId, logId, theirs),
-      () => undefined,
-    );
-    return answer;
   }
 
   #callsOf(logId: LogId | undefined): LogCalls {

@@ -1,10 +1,8 @@
 import type { NodeId } from "../../common/brand.ts";
-import type { LogId } from "../../common/log-id.ts";
 import type { RaftStatus } from "../../raft/index.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { SimHost, SimProcess } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
-import type { SimNetwork } from "../network/network.ts";
 import type { UnnoticedCopy } from "./disks-record.ts";
 
 /** A voter must have stored what a handshake told it when its disk is idle after this time. */
@@ -13,10 +11,8 @@ const STORED_MS = 300;
 /** The parts of a simulation that are observed. */
 interface Observed {
   readonly time: { readonly nowMs: number };
-  readonly network: SimNetwork;
   readonly running: readonly SimHost[];
   readonly defaultLog: SimLog;
-  readonly namedLogs: ReadonlyMap<LogId, SimLog>;
   readonly watchers: { logCreated?(log: SimLog): void }[];
 }
 
@@ -34,7 +30,7 @@ interface Meeting {
 }
 
 /**
- * Knows from the handshakes on the network which voters must notice an older copy of a disk
+ * Knows from the answers to handshakes which voters must notice an older copy of a disk
  * (docs/internals/repair.md). It never reads the nodes' marks, because a node that loses a mark
  * would then be spared the fault that shows it.
  */
@@ -52,10 +48,6 @@ export class DiskMarkModel {
     this.#simulation = simulation;
     this.#watch(simulation.defaultLog);
     simulation.watchers.push({ logCreated: (log) => this.#watch(log) });
-    simulation.network.onHandshake = (from, logId, answer) => {
-      const log = logId === undefined ? simulation.defaultLog : simulation.namedLogs.get(logId);
-      if (log !== undefined && answer.compared === true) this.#met(log, from, answer);
-    };
   }
 
   /** Returns the state after the last step of the core in the host's newest process. */
@@ -68,6 +60,14 @@ export class DiskMarkModel {
     const met = this.#since(host, log, timeMs).map(({ witness }) => witness.nodeId);
     const { voters } = log.configuration.membership;
     return voters.every((nodeId) => nodeId === host.nodeId || met.includes(nodeId));
+  }
+
+  /**
+   * Notes an answer that the node `from` takes. The network cannot tell that, because a node drops
+   * late answers, and it also sends handshakes only to learn a peer's term or time.
+   */
+  answered(log: SimLog, from: NodeId, answer: Handshake): void {
+    if (answer.compared === true) this.#met(log, from, answer);
   }
 
   /** Notes that the host has got back the files that a log had at `copiedMs`. */

@@ -94,7 +94,9 @@ interface Surroundings {
   /** A hook for checkers. It sees the entries that this node creates as the leader of a log. */
   readonly observeEntries?: ((frames: FrameBlock, log: LogRef) => void) | undefined;
   /** A hook for checkers. It sees each answer from which this node may take a peer's disk mark. */
-  readonly observeHandshake?: ((answer: Handshake, log: LogRef) => void) | undefined;
+  readonly observeHandshake?:
+    | ((sent: Handshake, answer: Handshake, log: LogRef) => void)
+    | undefined;
 }
 
 /** Everything that the caller provides to start a node, besides its options. */

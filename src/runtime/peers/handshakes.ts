@@ -223,7 +223,7 @@ export class Handshakes {
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
         if (answer !== undefined && isCurrent) {
-          this.#context.observeHandshake?.(answer, this.#context.logRef);
+          this.#context.observeHandshake?.(sent, answer, this.#context.logRef);
           await this.#validation.handshakeAnswered(answer);
         }
 

@@ -507,7 +507,9 @@ export class Simulation {
       observeEntries: (frames, log) => {
         for (const watcher of this.#logOf(log).watchers) watcher.created?.(frames);
       },
-      observeHandshake: (answer, log) => this.witnesses.answered(this.#logOf(log), nodeId, answer),
+      observeHandshake: (sent, answer, log) => {
+        this.witnesses.answered(this.#logOf(log), host, sent, answer);
+      },
       atMoment:
         atMoment && ((moment) => process.whenThawed(() => process.alive && atMoment(host, moment))),
       halt,

@@ -1,4 +1,3 @@
-import type { NodeId } from "../../common/brand.ts";
 import type { RaftStatus } from "../../raft/index.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { SimHost, SimProcess } from "../cluster/host.ts";
@@ -42,6 +41,8 @@ export class DiskMarkModel {
   readonly #cores = new WeakMap<SimProcess, Map<SimLog, RaftStatus>>();
   /** The meetings that the process of the witness may still be storing. */
   readonly #recent = new WeakMap<SimProcess, Meeting[]>();
+  /** A process has taken an answer, and so shown its id, before it reports a comparison. */
+  readonly #bootIds = new WeakMap<SimProcess, string | undefined>();
   #meetings: readonly Meeting[] = [];
 
   constructor(simulation: Observed) {
@@ -63,11 +64,12 @@ export class DiskMarkModel {
   }
 
   /**
-   * Notes an answer that the node `from` takes. The network cannot tell that, because a node drops
+   * Notes an answer that `witness` takes. The network cannot tell that, because a node drops
    * late answers, and it also sends handshakes only to learn a peer's term or time.
    */
-  answered(log: SimLog, from: NodeId, answer: Handshake): void {
-    if (answer.compared === true) this.#met(log, from, answer);
+  answered(log: SimLog, witness: SimHost, sent: Handshake, answer: Handshake): void {
+    this.#bootIds.set(witness.process, sent.identity.bootId);
+    if (answer.compared === true) this.#met(log, witness, answer);
   }
 
   /** Notes that the host has got back the files that a log had at `copiedMs`. */
@@ -102,16 +104,17 @@ export class DiskMarkModel {
     });
   }
 
-  #met(log: SimLog, from: NodeId, { identity: { diskId, nodeId } }: Handshake): void {
+  #met(log: SimLog, witness: SimHost, { identity: { bootId, diskId, nodeId } }: Handshake): void {
     const { running, time } = this.#simulation;
-    const witness = running.find((one) => one.nodeId === from);
     const host = running.find((one) => one.nodeId === nodeId);
-    if (witness === undefined || host === undefined) return;
+    // The process that answered may have ended meanwhile.
+    if (host === undefined || this.#bootIds.get(host.process) !== bootId) return;
+
     const { startedMs } = host.process;
     const meeting = { log, witness, host, diskId, startedMs, atMs: time.nowMs, isForgotten: false };
     const earlier = this.#meetings.find((one) => isSamePair(one, meeting));
     if (earlier?.isForgotten === true && earlier.diskId === diskId) {
-      this.unnoticed.push({ nodeId, witness: from, log: log.name, timeMs: time.nowMs });
+      this.unnoticed.push({ nodeId, witness: witness.nodeId, log: log.name, timeMs: time.nowMs });
       earlier.isForgotten = false;
     }
     const isCurrent = this.coreOf(witness, log)?.configuration.index === log.configuration.index;

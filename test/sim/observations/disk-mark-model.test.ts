@@ -39,3 +39,26 @@ it("expects a voter to notice an older copy only once it has taken an answer of 
   await cluster.until("all voters have met the new start", mustNotice);
   expect(marks.markOf(host.nodeId)?.incarnation).toBe(2);
 });
+
+it("does not take the answer of a former process for one of a later start", async () => {
+  const cluster = await SmallCluster.started(1);
+  const { simulation } = cluster;
+  await cluster.agreed();
+  const host = await cluster.follower();
+  const witness = await cluster.follower(host.nodeId);
+  const copiedMs = simulation.time.nowMs;
+  const { handshakes, marks } = (witness.node!.defaultLog as LocalLog).validation;
+
+  // The answer waits at the paused witness while the host restarts.
+  handshakes.soon(host.nodeId);
+  witness.process.pause();
+  await simulation.runFor(100);
+  simulation.kill(host);
+  simulation.network.cut(witness.nodeId, host.nodeId);
+  await cluster.restarted(host);
+  witness.process.resume();
+  await simulation.runFor(5000);
+
+  expect(marks.markOf(host.nodeId)?.incarnation).toBe(1);
+  expect(simulation.witnesses.haveAllMet(host, simulation.defaultLog, copiedMs)).toBe(false);
+});

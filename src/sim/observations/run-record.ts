@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import type { LogApi } from "../../runtime/node-api.ts";
 import { plainBytes } from "../../storage/compression/inflating-file-system.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
 import { decodeCheckpoint } from "../../storage/snapshots/checkpoint-file.ts";
@@ -11,6 +12,8 @@ import type { Simulation } from "../cluster/simulation.ts";
 
 /** Reading all logs may take this long. */
 const READ_BACK_MS = 30_000;
+/** A node that has found a corrupt entry repairs it within this time. */
+const REPAIRED_MS = 5000;
 /** A node may exceed a byte limit by one batch. */
 const ONE_BATCH_BYTES = 4096;
 
@@ -77,7 +80,7 @@ export async function readLogs(
     const node = log.on(host);
     if (node === undefined) continue;
     waiting++;
-    readLog(node).then(
+    readRepairedLog(simulation, node).then(
       (read) => {
         waiting--;
         logs.push(read);
@@ -98,6 +101,29 @@ export async function readLogs(
   const isExempt =
     simulation.remoteStore === undefined && simulation.hosts.some(({ disk }) => disk.corrupt);
   return { logs: logs.some(isOfMember) ? logs : [], unread: isExempt ? undefined : unread };
+}
+
+/**
+ * A read steps over a corrupt entry that has no records, and so starts its repair. The checks need
+ * every entry, so such a log is read a second time.
+ */
+async function readRepairedLog({ time, trace }: Simulation, node: LogApi): Promise<ReadLog> {
+  const read = await readLog(node);
+
+  const wasCorrupt = (index: number): boolean =>
+    trace.some(
+      ({ event, node: nodeId, facts }) =>
+        event === "entry.damaged" && nodeId === read.nodeId && facts["index"] === index,
+    );
+  const steppedOver = read.entries.some(({ index, baseOffset, values }, at) => {
+    const next = read.entries[at + 1];
+    const skipsNoRecord = next?.baseOffset === baseOffset + values.length;
+    return skipsNoRecord && next.index > index + 1 && wasCorrupt(index + 1);
+  });
+  if (!steppedOver) return read;
+
+  await new Promise<void>((resolve) => time.plan(REPAIRED_MS, resolve));
+  return readLog(node);
 }
 
 /** Returns the named producers and groups that each member knows. */

@@ -170,7 +170,9 @@ export async function runSimulation(
   await simulation.runUntil(() => calls.unanswered.length === 0, ANSWERED_MS);
   // Appends since the first time may have sealed a corrupt segment (seed 9120 of the mix `all`).
   if (hasCorruption) await scrubAll(simulation);
-  const unpurged = isIntact ? await searchAfterLag(simulation, operations) : undefined;
+  const unpurged = isIntact
+    ? await searchAfterLag(simulation, operations, hasCorruption)
+    : undefined;
   const { logs, unread } = await readLogs(simulation, simulation.defaultLog, operations.backlogMs);
   const pauses = simulation.pauses.finish();
 

@@ -1,3 +1,4 @@
+import { FILES_KEPT_MS } from "../../runtime/replica/snapshots/file-server.ts";
 import { plainBytes } from "../../storage/compression/inflating-file-system.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { Simulation } from "../cluster/simulation.ts";
@@ -10,6 +11,9 @@ import { MAX_SKEW_MS } from "./timestamp-observer.ts";
  */
 const VALUE_START = /(?<![\w.-])[\w.-]+\|/g;
 
+/** A node deletes the files that it no longer keeps within this time. */
+const DELETED_MS = 1000;
+
 /**
  * Waits for `max.compaction.lag.ms`, and then searches the members' disks for values of the default
  * log that compaction should have removed. Returns undefined if the run does not use that setting.
@@ -18,6 +22,7 @@ const VALUE_START = /(?<![\w.-])[\w.-]+\|/g;
 export async function searchAfterLag(
   simulation: Simulation,
   { appends }: Pick<RunRecord, "appends">,
+  hasCorruption: boolean,
 ): Promise<RunRecord["unpurged"]> {
   const { settings } = simulation.options;
   if (settings?.maxCompactionLagMs === undefined) return undefined;
@@ -27,7 +32,9 @@ export async function searchAfterLag(
   // behind them. `min.compaction.lag.ms` does not elapse during that time, so wait that much
   // longer.
   const frozenMs = settings.minCompactionLagMs ? standstillMs(simulation) : 0;
-  await simulation.runFor(frozenMs + settings.maxCompactionLagMs);
+  // A node that has served a repair keeps its files for a while, in case the peer asks for more.
+  const keptMs = hasCorruption ? FILES_KEPT_MS + DELETED_MS : 0;
+  await simulation.runFor(Math.max(frozenMs + settings.maxCompactionLagMs, keptMs));
 
   const { members, running } = simulation;
   // A node with a corrupt file does not compact until the file is repaired.

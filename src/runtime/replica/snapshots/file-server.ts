@@ -26,7 +26,7 @@ type Context = Pick<
 >;
 
 /** How long exported files are kept after a peer's last request. */
-const KEPT_MS = 30_000;
+export const FILES_KEPT_MS = 30_000;
 
 /** The name under which a backup reads files as if it were a peer. No node has this name. */
 const BACKUP_READER = "(backup)" as NodeId;
@@ -142,7 +142,7 @@ export class FileServer {
     this.#dropCheckpoint(key);
     const end = position + SNAPSHOT_CHUNK_BYTES;
     if (end < bytes.length) {
-      const cancel = this.#context.scheduler.after(KEPT_MS, () => this.#dropCheckpoint(key));
+      const cancel = this.#context.scheduler.after(FILES_KEPT_MS, () => this.#dropCheckpoint(key));
       this.#checkpoints.set(key, { bytes, cancel });
       for (const older of [...this.#checkpoints.keys()].slice(0, -MAX_KEPT_CHECKPOINTS)) {
         this.#dropCheckpoint(older);
@@ -215,7 +215,7 @@ export class FileServer {
 
   #keep(from: NodeId, session: Session): void {
     session.cancel();
-    session.cancel = this.#context.scheduler.after(KEPT_MS, () => {
+    session.cancel = this.#context.scheduler.after(FILES_KEPT_MS, () => {
       if (this.#sessions.get(from) === session) this.#release(from);
     });
   }

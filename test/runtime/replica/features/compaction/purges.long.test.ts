@@ -1,9 +1,10 @@
 import { describe, expect, it } from "vitest";
-import { LogIndex } from "../../../../../src/common/brand.ts";
+import { LogIndex, type NodeId } from "../../../../../src/common/brand.ts";
 import { COMPACTION_STRATEGIES } from "../../../../../src/common/limits.ts";
 import type { LogApi } from "../../../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../../../src/runtime/node.ts";
 import type { SimHost } from "../../../../../src/sim/cluster/host.ts";
+import { searchAfterLag } from "../../../../../src/sim/observations/purge-search.ts";
 import type { SimulationOptions } from "../../../../../src/sim/options.ts";
 import type { LogSettings } from "../../../../../src/statemachine/settings.ts";
 import { plainBytes } from "../../../../../src/storage/compression/inflating-file-system.ts";
@@ -245,6 +246,18 @@ describe("a log with max.compaction.lag.ms", () => {
       expect.stringContaining("a backup"),
     ]);
     await cluster.expectGoneAfter(3 * LAG_MS);
+  });
+
+  it("is not searched by the simulator while it keeps files for a peer's repair", async () => {
+    // Seeds 300015332 and 300016708 of the mix `all`.
+    const cluster = await SecretCluster.with({});
+    const { fileServer } = (await cluster.leadingLog()).replica();
+    await cluster.result(
+      fileServer.piece("n9" as NodeId, { file: { kind: "manifest" }, position: 0 }),
+    );
+    await cluster.append("user-7", undefined);
+    expect(await searchAfterLag(cluster.simulation, { appends: [] }, true)).toEqual([]);
+    expect(cluster.filesWith(SECRET)).toEqual([]);
   });
 
   it.each<[Partial<LogSettings>, string]>([

@@ -15,7 +15,7 @@ function withLateAnswers(ports: NodePorts, isLate: () => boolean): NodePorts {
   return ports;
 }
 
-it("expects a voter to notice an older copy only once it has taken an answer of a later start", async () => {
+it("expects a voter to notice an older copy only after an answer of a later start", async () => {
   let lateNode: string | undefined;
   const ports = (nodeId: string, own: NodePorts) => withLateAnswers(own, () => nodeId === lateNode);
   const cluster = await SmallCluster.started(1, {}, { ports });

@@ -150,9 +150,7 @@ export async function runSimulation(
     simulation.options.logs === true ? new NamedLogs(workload, nemesis.faults) : undefined;
   if (mustRecover) await namedLogs?.recover();
 
-  const happened = ({ name }: FaultKind) => (nemesis.counts[name] ?? 0) > 0;
-  const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
-  const hasCorruption = corruptSnapshots || LOG_CORRUPTION.some(happened);
+  const { corruptSnapshots, hasCorruption, wrongClocks } = aftermathOf(nemesis);
   if (hasCorruption) await scrubAll(simulation);
   const unrepaired = corruptSnapshots && isEqual ? await repairAll(simulation) : [];
 
@@ -164,7 +162,7 @@ export async function runSimulation(
   const hasGroups = simulation.options.names === true && isEqual;
   const backlog = hasGroups && mustRecover ? await measureBacklog(simulation, workload) : undefined;
   const sizes = maintenance && mustRecover && isEqual ? await retention.settle() : [];
-  const apartMs = isEqual && CLOCK_FAULTS.some(happened) ? await stamps.settle() : undefined;
+  const apartMs = isEqual && wrongClocks ? await stamps.settle() : undefined;
   const delays = mustRecover && isEqual ? await measureDelays(simulation, workload) : undefined;
 
   await simulation.runUntil(() => calls.unanswered.length === 0, ANSWERED_MS);
@@ -243,6 +241,20 @@ async function endureFaults(
   if (last === undefined) return {};
   if (last.trigger === true) return { overload: await runOverload(nemesis, workload) };
   return { progress: await runPermanentFault(nemesis, workload) };
+}
+
+/** What the injected faults may have left behind. */
+interface Aftermath {
+  readonly corruptSnapshots: boolean;
+  readonly hasCorruption: boolean;
+  readonly wrongClocks: boolean;
+}
+
+function aftermathOf({ counts }: Nemesis): Aftermath {
+  const happened = ({ name }: FaultKind): boolean => (counts[name] ?? 0) > 0;
+  const corruptSnapshots = SNAPSHOT_CORRUPTION.some(happened);
+  const hasCorruption = corruptSnapshots || LOG_CORRUPTION.some(happened);
+  return { corruptSnapshots, hasCorruption, wrongClocks: CLOCK_FAULTS.some(happened) };
 }
 
 function resultOf(

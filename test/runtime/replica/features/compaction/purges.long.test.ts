@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LogIndex, type NodeId } from "../../../../../src/common/brand.ts";
+import { LogIndex } from "../../../../../src/common/brand.ts";
 import { COMPACTION_STRATEGIES } from "../../../../../src/common/limits.ts";
 import type { LogApi } from "../../../../../src/runtime/node-api.ts";
 import type { LogNode } from "../../../../../src/runtime/node.ts";
@@ -252,9 +252,7 @@ describe("a log with max.compaction.lag.ms", () => {
     // Seeds 300015332 and 300016708 of the mix `all`.
     const cluster = await SecretCluster.with({});
     const { fileServer } = (await cluster.leadingLog()).replica();
-    await cluster.result(
-      fileServer.piece("n9" as NodeId, { file: { kind: "manifest" }, position: 0 }),
-    );
+    await cluster.result(fileServer.piece("n9", { file: { kind: "manifest" }, position: 0 }));
     await cluster.append("user-7", undefined);
     expect(await searchAfterLag(cluster.simulation, { appends: [] }, true)).toEqual([]);
     expect(cluster.filesWith(SECRET)).toEqual([]);

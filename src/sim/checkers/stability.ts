@@ -507,7 +507,10 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);
-      const isReplaceable = isMajority(voters.forNode(node, sinceMs), (voter) => voter !== node);
+      const isReplaceable = isMajority(
+        voters.forNode(node, sinceMs),
+        (voter) => voter !== node && !awaitsAdmission(trace, voter, node, sinceMs),
+      );
       const limitMs = isReplaceable ? usualMs : IRREPLACEABLE_MS;
       const dueMs = wasDelayed(node, faults, sinceMs) ? AFTER_DELAY.factor * limitMs : limitMs;
       if (Math.min(untilMs, leadership.untilMs) - sinceMs <= dueMs) continue;
@@ -519,6 +522,22 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
       );
     }
   }
+}
+
+/** Whether `voter` started without its vote, and the leader's members have not changed since. */
+function awaitsAdmission(
+  trace: readonly TraceEvent[],
+  voter: NodeId,
+  leader: NodeId,
+  atMs: number,
+): boolean {
+  const last = trace.findLast(
+    ({ event, node, time }) =>
+      time <= atMs &&
+      ((event === "log.opened" && node === voter) ||
+        (event === "members.changed" && node === leader)),
+  );
+  return last?.facts["mayVote"] === false;
 }
 
 function stallsOf(trace: readonly TraceEvent[], endMs: number): readonly Stall[] {

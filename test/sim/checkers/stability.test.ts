@@ -95,6 +95,38 @@ describe("the stability check", () => {
     });
   });
 
+  describe("when the leader's disk hangs", () => {
+    /** n3 starts at 50 ms, and the disk of the leader n1 hangs from 1000 ms on. */
+    const hangs = (mayVote: boolean, between = (trace: TraceBuilder) => trace) => {
+      const trace = new TraceBuilder()
+        .add(50, "n3", 0, "log.opened", { mayVote })
+        .add(100, "n1", 1, "election.won");
+      between(trace).append(1000, "n1", 1, 1).add(5000, "n2", 1, "stream.opened");
+      return messages({ ...leads([]), trace: trace.events });
+    };
+    const tooLong = ["n1 leads term 1 for more than 200 ms while its disk answers nothing"];
+
+    it("requires a step-down if the others can elect a leader", () => {
+      expect(hangs(true)).toEqual(tooLong);
+    });
+
+    it("accepts a leader that the others need, because one of them has an empty disk", () => {
+      expect(hangs(false)).toEqual([]);
+    });
+
+    it("requires a step-down when that node has been admitted again", () => {
+      const members = { index: 1, voters: "n1, n2, n3" };
+      const admit = (trace: TraceBuilder) => trace.add(500, "n1", 1, "members.changed", members);
+      expect(hangs(false, admit)).toEqual(tooLong);
+    });
+
+    it("requires a step-down when that node has started with its own disk again", () => {
+      const start = (trace: TraceBuilder) =>
+        trace.add(500, "n3", 1, "log.opened", { mayVote: true });
+      expect(hangs(false, start)).toEqual(tooLong);
+    });
+  });
+
   describe("during a lasting one-way cut", () => {
     const stuck = (fault: Partial<Fault>): RunRecord => {
       const run = goodRun();

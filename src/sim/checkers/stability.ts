@@ -507,13 +507,17 @@ function checkStuckLeaders(record: RunRecord, usualMs: number, found: Findings):
     for (const leadership of led) {
       if (leadership.node !== node) continue;
       const sinceMs = Math.max(fromMs, leadership.fromMs);
+      const stuckMs = Math.min(untilMs, leadership.untilMs) - sinceMs;
+      // Every append is a short stall, and `awaitsAdmission` searches the whole trace.
+      if (stuckMs <= usualMs) continue;
+
       const isReplaceable = isMajority(
         voters.forNode(node, sinceMs),
         (voter) => voter !== node && !awaitsAdmission(trace, voter, node, sinceMs),
       );
       const limitMs = isReplaceable ? usualMs : IRREPLACEABLE_MS;
       const dueMs = wasDelayed(node, faults, sinceMs) ? AFTER_DELAY.factor * limitMs : limitMs;
-      if (Math.min(untilMs, leadership.untilMs) - sinceMs <= dueMs) continue;
+      if (stuckMs <= dueMs) continue;
 
       const { term } = leadership;
       found.add(

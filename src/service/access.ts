@@ -34,6 +34,9 @@ export const REQUIRED_RIGHTS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEED
  */
 const LOGGED_ONCE = "ReadFile";
 
+/** The only client that has rights at a node without an access file. */
+const OWNER = "admin";
+
 /** Returns the call that a caller with this token, or with none, would make on the client port. */
 function callWithToken(path: string, connection: Connection, token?: string): GuardedCall {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
@@ -80,8 +83,8 @@ interface AccessOptions {
 }
 
 /**
- * Decides who may make which call on the client port. Without rules, every caller with a valid
- * certificate may do everything, and so may every caller on a port without TLS.
+ * Decides who may make which call on the client port. Without rules, only the certificate `admin`
+ * may do everything, or every caller if the port has no TLS.
  */
 export class AccessControl implements PortGuard {
   rules: AccessRules | undefined;
@@ -224,8 +227,10 @@ export class AccessControl implements PortGuard {
     const { name, fault } = caller ?? {};
     if (name?.kind === "node") return { identity: `balsa:node:${name.name}`, rights: ["read:*"] };
     if (name !== undefined) {
-      const rights = rules === undefined ? ALL_RIGHTS : (rules.clients.get(name.name) ?? []);
-      return { identity: `balsa:client:${name.name}`, rights };
+      const identity = `balsa:client:${name.name}`;
+      if (rules !== undefined) return { identity, rights: rules.clients.get(name.name) ?? [] };
+      if (name.name === OWNER) return { identity, rights: ALL_RIGHTS };
+      return { identity, rights: [], fault: `without access.file, only "${OWNER}" has rights` };
     }
     return { identity: "anybody", rights: rules?.anonymous ?? [], ...(fault && { fault }) };
   }

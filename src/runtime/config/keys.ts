@@ -133,7 +133,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
   "access.file": {
     flag: "access-file",
     kind: "file",
-    fallbackNote: "everybody with a certificate may do everything; without TLS, everybody",
+    fallbackNote: "only the client admin has rights; without TLS, everybody has all",
     describe: "Who may read, append and administer; read again when it changes",
   },
   "encryption.key.file": {

@@ -104,7 +104,7 @@ export class AccessControl implements PortGuard {
    * @param log the name of the log, for a call that gives a name instead of an id
    */
   refusal(call: GuardedCall, log = DEFAULT_LOG_NAME): LogError | undefined {
-    if (this.#isForwardedChange(call)) return undefined;
+    if (this.#isAllowedToNode(call)) return undefined;
     const { rights, fault } = this.#identify(call);
     const named = NAMED_NEEDS.get(call.path);
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
@@ -178,15 +178,29 @@ export class AccessControl implements PortGuard {
   }
 
   /**
-   * Whether the call is a settings change that a member node forwards for a Kafka client. That node
-   * has already checked the client's rights. A node's certificate alone is not enough, because a
-   * node that was removed from the cluster still has one.
+   * Any node may ask for the status and the members, because this node's log may not name it yet.
+   * A member may also forward a Kafka client's change of settings, whose rights it has checked.
    */
-  #isForwardedChange(call: GuardedCall): boolean {
+  #isAllowedToNode(call: GuardedCall): boolean {
     const name = call.connection.caller?.name;
-    if (name?.kind !== "node" || nameOf(call) !== "ChangeSettings") return false;
+    if (name?.kind !== "node") return false;
+    if (REQUIRED_RIGHTS.get(call.path) === "any") return true;
+    return nameOf(call) === "ChangeSettings" && this.#members()?.includes(name.name) === true;
+  }
+
+  /** Undefined until the default log is recovered. The node serves no record before then. */
+  #members(): readonly string[] | undefined {
     const membership = this.node?.defaultLog.status().raft?.configuration.membership;
-    return membership !== undefined && [...membersOf(membership)].includes(name.name);
+    return membership && [...membersOf(membership)];
+  }
+
+  /** A node that was removed from the cluster still has its certificate. */
+  #identifyNode(nodeId: string): Identified {
+    const identity = `balsa:node:${nodeId}`;
+    const isStranger =
+      nodeId !== this.node?.defaultLog.nodeId && this.#members()?.includes(nodeId) === false;
+    if (isStranger) return { identity, rights: [], fault: `${nodeId} is not a member` };
+    return { identity, rights: ["read:*"] };
   }
 
   #withName(logId: LogId): Pick<AdminAction, "log" | "logId"> {
@@ -225,7 +239,7 @@ export class AccessControl implements PortGuard {
     if (authorization !== undefined) return this.#holder(authorization, connection);
 
     const { name, fault } = caller ?? {};
-    if (name?.kind === "node") return { identity: `balsa:node:${name.name}`, rights: ["read:*"] };
+    if (name?.kind === "node") return this.#identifyNode(name.name);
     if (name !== undefined) {
       const identity = `balsa:client:${name.name}`;
       if (rules !== undefined) return { identity, rights: rules.clients.get(name.name) ?? [] };

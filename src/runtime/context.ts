@@ -81,6 +81,8 @@ interface Surroundings {
   readonly encryption?: PayloadCipher | undefined;
   /** The store for old segments. If omitted, they are kept only on the nodes. */
   readonly remoteStore?: RemoteStore | undefined;
+  /** Describes where this node runs. If omitted, its peer address does. */
+  readonly place?: (() => Promise<string>) | undefined;
   /** The state that this process builds from the log, if it builds any. */
   readonly embedded?: EmbeddedState | undefined;
   /** True for the node of `open`, which is alone and may run for less than a second. */
@@ -160,6 +162,8 @@ export interface LogContext extends Surroundings {
   readonly whyUnreadable: (id: LogId) => string | undefined;
   /** Returns this node's copy of the log `id`, or undefined if that log is not open. */
   readonly neighbour: (id: LogId) => SiblingLog | undefined;
+  /** Returns the guard that decides whether this node may delete in the remote store. */
+  readonly storeOwner: () => StoreOwnership;
   /** Halts the node because of a fatal error. */
   readonly fail: (thrown: unknown) => void;
   /**
@@ -192,6 +196,16 @@ export interface LogPolicy {
    * for its turn. It has the same priority as an election.
    */
   handOverUnfit(transfer: () => Promise<unknown>): void;
+}
+
+/** What the logs of a node ask `guards/store-owner.ts`. */
+export interface StoreOwnership {
+  /** Whether the store belonged to nodes at other places when this node last looked. */
+  readonly isRefused: boolean;
+  readonly problem: string | undefined;
+  /** Enters this process in the store. A follower does so too, because it vouches for others. */
+  start(): void;
+  mayDelete(): Promise<boolean>;
 }
 
 interface DefaultLog {

@@ -50,6 +50,7 @@ export interface LogHost {
   readonly rangeOf: (logId: LogId) => ReadRange | undefined;
   readonly isDeleted: (logId: LogId) => boolean;
   readonly neighbour: LogContext["neighbour"];
+  readonly storeOwner: LogContext["storeOwner"];
   readonly whyUnreadable: LogContext["whyUnreadable"];
   fail(thrown: unknown): void;
 }
@@ -113,6 +114,7 @@ export class LocalLog implements LogApi {
       defaultLog,
       budgets: host.budgets,
       neighbour: host.neighbour,
+      storeOwner: host.storeOwner,
       whyUnreadable: host.whyUnreadable,
       stopped: this.#stopping.signal,
       closed: this.#closing.signal,

@@ -26,6 +26,7 @@ export interface LogParts
     | "fail"
     | "neighbour"
     | "stopped"
+    | "storeOwner"
     | "transport"
     | "unexpected"
     | "whyUnreadable"
@@ -100,6 +101,7 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
     metrics,
     stopped: parts.stopped,
     neighbour: parts.neighbour,
+    storeOwner: parts.storeOwner,
     whyUnreadable: parts.whyUnreadable,
     fail,
     unexpected: parts.unexpected,

@@ -40,6 +40,7 @@ import { type DiskSpaceMonitor, monitorSpace } from "./guards/disk-space-monitor
 import type { ProcessorLoad } from "./guards/event-loop-monitor.ts";
 import { Exclusion } from "./guards/exclusion.ts";
 import { OldCopyDetector, retireOldCopy } from "./guards/old-copy.ts";
+import { StoreOwner } from "./guards/store-owner.ts";
 import { problemsOfNode, problemsOfPeer } from "./observers/node-problems.ts";
 import type { Problem } from "./observers/problems.ts";
 import { whyNotReady } from "./observers/readiness.ts";
@@ -62,6 +63,7 @@ export class LogNode implements NodeApi {
   readonly #named: NamedLogs;
   readonly #members: LogMembers;
   readonly #eraser: RemoteEraser;
+  readonly #storeOwner: StoreOwner;
   readonly #bootstrap: ClusterBootstrap;
   readonly #copy: CopyDetector;
   readonly #diskId: DiskIdReplacement;
@@ -167,6 +169,7 @@ export class LogNode implements NodeApi {
         return id !== DEFAULT_LOG.id && catalogue !== undefined && hasDeleted(catalogue, id);
       },
       neighbour: (id) => this.find(id)?.recoveredReplica?.consumers,
+      storeOwner: () => this.#storeOwner,
       whyUnreadable: (id) => whyUnreadable(this.#default, id, this.find(id)?.recoveredReplica),
       fail: (thrown) => this.#halt(thrown),
     };
@@ -191,6 +194,7 @@ export class LogNode implements NodeApi {
     });
     const { context, validation } = this.#default;
     this.#context = context;
+    this.#storeOwner = new StoreOwner(this.#default);
 
     const directories = new NamedDirectories(budgets.sharedDisk, options.dataDirectory, directory, {
       ...logOptions(options, budgets),

@@ -40,6 +40,7 @@ import { type Closable, openPorts, type PortsByName } from "./open-ports.ts";
 import { supervisedRoute } from "./peer-proxies.ts";
 import { addProcessMetrics } from "./process-metrics.ts";
 import { packageVersion } from "./package-files.ts";
+import { placeOf } from "./node-place.ts";
 
 /** What the process that runs a node provides to it. */
 interface ProcessOptions {
@@ -106,10 +107,7 @@ export async function runNode(
     throw thrown;
   };
 
-  // The store may be a folder inside the data directory, and then it moves with that.
-  const remoteStore = config.remoteStorage
-    ? await openRemoteStore(config.remoteStorage, !guest, fileSystem).catch(giveUp)
-    : undefined;
+  const remote = await remotePorts(configured, !guest, fileSystem).catch(giveUp);
 
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
   const ports: PortsByName = {};
@@ -121,7 +119,7 @@ export async function runNode(
     transport: peers ?? NO_PEERS,
     compactionWorkers,
     encryption,
-    remoteStore,
+    ...remote,
     metrics,
     problems: () => [...access.problems, ...lostFiles.problems],
     trace: (event) => logger.trace(event),
@@ -161,6 +159,17 @@ export async function runNode(
     await close();
     throw thrown;
   }
+}
+
+/** The store may be a folder inside the data directory, and then it moves with that. */
+async function remotePorts(
+  { node, remoteStorage }: NodeConfig,
+  ownsProcess: boolean,
+  fileSystem: FileSystem,
+) {
+  if (!remoteStorage) return {};
+  const remoteStore = await openRemoteStore(remoteStorage, ownsProcess, fileSystem);
+  return { remoteStore, place: await placeOf(node) };
 }
 
 async function holdDataDirectory(path: string): Promise<HeldFolder> {

@@ -62,7 +62,7 @@ async function upload(log: Log, bucket: FakeBucket): Promise<string> {
   await log.producer().append("old");
   await log.admin.roll();
   await log.admin.changeSettings({ remoteStorageEnable: true });
-  const isNew = (name: string) => !before.has(name) && !name.includes("/fences/");
+  const isNew = (name: string) => !before.has(name) && !/\/(fences|owners)\//.test(name);
   return eventually("an upload", () => [...bucket.objects.keys()].find(isNew));
 }
 
@@ -75,7 +75,7 @@ describe("a log with remote storage", () => {
   it("deletes trimmed objects if the pages of a listing take eleven seconds", async () => {
     const bucket = new FakeBucket();
     bucket.nextPage = async (page, prefix) =>
-      page < 11 && !prefix.includes("/fences/") ? sleep(1000, page + 1) : undefined;
+      page < 11 && !/\/(fences|owners)\//.test(prefix) ? sleep(1000, page + 1) : undefined;
     const { client } = await nodeWithBucket(bucket);
     const object = await upload(client, bucket);
     await trimAll(client);

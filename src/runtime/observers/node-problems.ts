@@ -24,6 +24,7 @@ export function problemsOfNode(
     syncsSlow: context.budgets.syncs.problem,
     linkSlow: validation.link.isSlow ? slow : undefined,
     remoteDelayed: eraser.delay,
+    remoteForeign: context.storeOwner().problem,
     unknownDirectory: unknown === "" ? undefined : `no list of its logs has ${unknown}`,
   });
 }

@@ -103,6 +103,12 @@ export const PROBLEM_KINDS = {
       "two copies of this cluster have used one remote storage: stop the one that runs on copied " +
       "disks; only if the other is gone for good, move that file away and restart this node",
   },
+  remoteForeign: {
+    severity: "critical",
+    fix:
+      "this cluster is a copy, or has moved: a copy must change nothing there; only if the nodes " +
+      "that the files in that folder name are gone for good, delete the folder",
+  },
   remoteLost: {
     severity: "critical",
     fix:

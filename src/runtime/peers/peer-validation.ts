@@ -58,6 +58,7 @@ export class PeerValidation {
   readonly #unreachedSinceMs = new Map<NodeId, number>();
   /** The last reason for which each peer was refused, so that it is traced only once. */
   readonly #refused = new Map<NodeId, string>();
+  readonly #acceptedBy = new Map<NodeId, string | undefined>();
 
   constructor(
     context: LogContext,
@@ -216,6 +217,7 @@ export class PeerValidation {
     this.heard(peer, true);
     this.#context.budgets.peerDelays.heard(peer.nodeId, theirs.lostPercent);
     members.introduced(peer.nodeId, theirs.members ?? []);
+    if (theirs.standing === "member") this.#acceptedBy.set(peer.nodeId, peer.bootId);
 
     // An old copy of a leader takes the members that were added later for removed ones.
     const ours = this.#events.committedConfiguration() ?? 0;
@@ -277,6 +279,11 @@ export class PeerValidation {
   /** The identity of each other member's current process, or undefined if it has not answered. */
   get peerIdentities(): ReadonlyMap<NodeId, PeerIdentity | undefined> {
     return new Map(this.#context.members.peers.map((peer) => [peer, this.#answering.get(peer)]));
+  }
+
+  /** The boot id with which each peer last said that it reaches this very process as a member. */
+  get acceptedBy(): ReadonlyMap<NodeId, string | undefined> {
+    return this.#acceptedBy;
   }
 
   get clusterVersion(): number {

@@ -33,6 +33,8 @@ interface Stop {
  */
 export class SimRemoteStore {
   readonly objects = new Map<string, Uint8Array>();
+  /** The files of the owners are kept apart, so that an old object is always that of a segment. */
+  readonly owners = new Map<string, Uint8Array>();
   /** The fraction of calls that go wrong. */
   faultRate = 0;
   /** How often each fault happened. */
@@ -60,12 +62,15 @@ export class SimRemoteStore {
       return answered;
     };
 
+    const filesIn = (folder: string) => (folder.endsWith("/owners") ? this.owners : this.objects);
+    const filesOf = (name: string) => filesIn(directoryOf(name));
+
     return {
       place: "simulated",
       put: async (name, content) => {
         const chunks: Uint8Array[] = [];
         for await (const chunk of content) chunks.push(chunk);
-        await call("put", () => this.objects.set(name, Buffer.concat(chunks)));
+        await call("put", () => filesOf(name).set(name, Buffer.concat(chunks)));
       },
       get: async (name, position, length) => {
         const fault = this.#draw();
@@ -85,10 +90,12 @@ export class SimRemoteStore {
         // The deletion is reported now, because the process may have ended when the call arrives,
         // and a new process knows less at first.
         this.deleting(nodeId, name);
-        await call("delete", () => this.objects.delete(name));
+        await call("delete", () => filesOf(name).delete(name));
       },
       list: (folder) =>
-        call("list", () => [...this.objects.keys()].filter((name) => directoryOf(name) === folder)),
+        call("list", () =>
+          [...filesIn(folder).keys()].filter((name) => directoryOf(name) === folder),
+        ),
     };
   }
 

@@ -42,6 +42,6 @@ export function fencedText({ place }: RemoteStore, name: string): string {
   return `${place}/${name} comes from entries that this node lacks, so it deletes no objects`;
 }
 
-async function* once(bytes: Uint8Array): AsyncIterable<Uint8Array> {
+export async function* once(bytes: Uint8Array): AsyncIterable<Uint8Array> {
   yield bytes;
 }

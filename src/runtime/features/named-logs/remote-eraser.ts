@@ -86,6 +86,8 @@ export class RemoteEraser {
       emptiedMs !== undefined && context.clock.nowMs() < emptiedMs + LATE_UPLOAD_MS;
     if (this.#stopped || !proposals.open || isTooEarly) return;
 
+    if (!(await context.storeOwner().mayDelete())) return;
+
     const { clusterId = "" } = validation.ours();
     const token = await new Fence(store, clusterId, DEFAULT_LOG.id).tokenAbove(state);
     if (token !== undefined) throw new LogError("UNAVAILABLE", fencedText(store, token));

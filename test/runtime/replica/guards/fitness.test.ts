@@ -184,7 +184,7 @@ describe("A leader that cannot serve some calls", () => {
       async put(name, content, bytes) {
         if (failing.has(nodeId)) throw new LogError("UNAVAILABLE", "the store denies access");
         await store.put(name, content, bytes);
-        uploaders.add(nodeId);
+        if (!name.includes("/owners/")) uploaders.add(nodeId);
       },
     });
     const cluster = await LogsCluster.started(

@@ -86,7 +86,8 @@ export class RemoteKeys {
     // A segment in which the encryption key changed has pairs of two hash functions.
     const isUniform = hashId !== undefined && files.every((file) => file.hashId === hashId);
 
-    if (isUniform && !(await this.#exists(store, segment))) {
+    const isLacking = isUniform && !(await this.#exists(store, segment));
+    if (isLacking && (await within(this.#context.signal, replica.storeOwner().mayDelete()))) {
       const same = files.find((file) => file.from === from && file.end === end);
       const range = { from, end, index, term: 0, timestamp: lastTimestamp, hashId, compaction };
       const file = same ?? (await writeMerged(this.#context, range, files));

@@ -52,6 +52,7 @@ type Context = Pick<
   | "replay"
   | "scheduler"
   | "state"
+  | "storeOwner"
   | "tracer"
   | "unexpected"
 >;
@@ -101,7 +102,7 @@ type Job = (store: RemoteStore) => Promise<boolean>;
  *
  * If an attempt fails, the next attempt abandons its object and uses another name. The leader
  * deletes an object only if a committed entry has abandoned it, this cluster wrote it, and the
- * store shows no later history of the log, which may still need it.
+ * store shows neither another owner nor a later history of the log, which may still need it.
  */
 export class RemoteTier {
   readonly #context: Context;
@@ -197,20 +198,23 @@ export class RemoteTier {
     return this.#tasks.slice(0, MOVING_JOBS).some(({ isRunning }) => isRunning);
   }
 
-  /** Writes a fencing token if the members have changed. */
+  /** Enters this node among the owners, and writes a fencing token if the members have changed. */
   wakeFence(): void {
-    const { remote, state } = this.#context;
-    if (remote.store === undefined || (state.configuration?.index ?? 0) <= this.#raisedIndex) {
-      return;
-    }
+    const { remote, state, storeOwner } = this.#context;
     // The tokens of the default log also guard against the deletion of named logs.
     const isNeeded = state.remote !== undefined || state.catalogue.logs.length > 0;
-    if (isNeeded && this.#leads) this.#fencing.wake();
+    if (remote.store === undefined || !isNeeded) return;
+
+    storeOwner().start();
+    const isNew = (state.configuration?.index ?? 0) > this.#raisedIndex;
+    if (isNew && this.#leads) this.#fencing.wake();
   }
 
   async #raiseFence(store: RemoteStore): Promise<boolean> {
     const index = this.#context.state.configuration?.index;
     if (!this.#leads || index === undefined || index <= this.#raisedIndex) return false;
+    // The token of a copy would stop the deletions of its original.
+    if (!(await this.#context.storeOwner().mayDelete())) return false;
     await this.#fence(store).raise(index);
     this.#raisedIndex = index;
     return false;
@@ -230,12 +234,13 @@ export class RemoteTier {
   get problems(): readonly Problem[] {
     const [failed] = this.#allTasks.flatMap(({ failure }) => failure?.error ?? []);
     const isFenced = this.#leads && this.#fenced?.term === this.#context.leader.term;
+    const { isRefused } = this.#context.storeOwner();
     return problemsOf({
       remoteDelayed: failed ? `cannot move old segments: ${failed.message}` : this.#whyUnusable(),
       remoteFenced: isFenced ? this.#fenced?.why : undefined,
       remoteLost: this.#lostRecords() ?? this.#unlocatedRecords() ?? this.#unreachableRecords(),
-      // An old copy must not advise deleting the objects of the real cluster.
-      unknownObjects: this.#leads && !isFenced ? this.#unknownObjects : undefined,
+      // A copy must not advise deleting the objects of the real cluster.
+      unknownObjects: this.#leads && !isFenced && !isRefused ? this.#unknownObjects : undefined,
     });
   }
 
@@ -473,6 +478,7 @@ export class RemoteTier {
     if (!this.#leads || objects.length === 0) return false;
 
     const { term } = this.#context.leader;
+    if (!(await this.#context.storeOwner().mayDelete())) return false;
     await this.#compareList(store);
     await this.#checkFence(store, term);
     // This is not thrown as a failure, because another leader could do no better.

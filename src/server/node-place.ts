@@ -1,0 +1,31 @@
+import { createHash } from "node:crypto";
+import fs from "node:fs/promises";
+import { hostname } from "node:os";
+import { isLoopback, isWildcardAddress, portOf } from "../common/address.ts";
+import type { NodeOptions } from "../runtime/context.ts";
+
+/**
+ * Returns a function that describes where a node runs, by what a restart keeps and a copy is likely
+ * to change.
+ * @param options as they are configured, before any free port is chosen
+ */
+export async function placeOf(options: NodeOptions): Promise<() => Promise<string>> {
+  const { clientAddresses, dataDirectory, nodeId, peerAddress = "" } = options;
+  const directory = await fs.realpath(dataDirectory).catch(() => dataDirectory);
+  const addresses = [peerAddress, clientAddresses.get(nodeId) ?? ""].filter(
+    (address) => portOf(address) > 0 && !isWildcardAddress(address),
+  );
+
+  // The machine is read each time, because it may get its name after the node has started.
+  return async () => {
+    // A container has no machine id, and may get another host name whenever it is made again. Its
+    // copy may differ only in the port that it publishes.
+    const machineId = (await fs.readFile("/etc/machine-id", "utf8").catch(() => "")).trim();
+    if (machineId === "") return [directory, ...addresses].join(" ");
+
+    // The id itself must not leave the machine.
+    const machine = createHash("sha256").update(`balsa ${machineId}`).digest("hex").slice(0, 8);
+    const address = addresses.filter((one) => !isLoopback(one)).slice(0, 1);
+    return [directory, ...address, `on ${hostname()} (${machine})`].join(" ");
+  };
+}

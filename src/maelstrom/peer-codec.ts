@@ -142,7 +142,7 @@ export function identityFromJson(nodeId: NodeId, body: unknown): PeerIdentity {
 }
 
 const handshake = schemaOf<
-  Omit<Handshake, "catalogue" | "identity" | "topicRefusal" | "wantedTopic">
+  Omit<Handshake, "catalogue" | "committed" | "identity" | "topicRefusal" | "wantedTopic">
 >({
   voters: z.array(z.object({ nodeId: text, diskId: text })),
   formed: flag,

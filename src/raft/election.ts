@@ -14,6 +14,7 @@ import {
   observeTerm,
   randomElectionDeadlineMs,
 } from "./transitions.ts";
+import type { EntryId } from "./types.ts";
 
 /**
  * A node that grants a pre-vote does not campaign for this time. Otherwise two followers that lose
@@ -132,6 +133,7 @@ export function checkVotes(state: RaftState): void {
   const { role } = state;
   if (role.role !== "preCandidate" && role.role !== "candidate") return;
   if (!hasQuorum(state, (voter) => role.votes.has(voter))) return;
+  if (!isUpToDate(state.log.last, state.committedElsewhere)) return;
   if (role.role === "preCandidate") startElection(state);
   else lead(state);
 }
@@ -162,7 +164,7 @@ function refusesVote(state: RaftState, request: RequestVote): string | undefined
   if (refusal !== undefined) return refusal;
   observeTerm(state, request.term);
   const { currentTerm, votedFor } = state.hardState;
-  const reason = whyNoVote({ currentTerm, votedFor, last: state.log.last }, candidateOf(request));
+  const reason = whyNoVote({ currentTerm, votedFor, last: leastLog(state) }, candidateOf(request));
   if (reason !== undefined) return reason;
   if (state.role.role !== "follower") becomeFollower(state, currentTerm, undefined);
   return undefined;
@@ -172,8 +174,16 @@ function refusesPreVote(state: RaftState, request: RequestVote): string | undefi
   const refusal = refusesAnyone(state, request);
   if (refusal !== undefined) return refusal;
   if (request.term <= state.hardState.currentTerm) return "term is not newer";
-  if (!isUpToDate(candidateOf(request).last, state.log.last)) return "log is behind";
+  if (!isUpToDate(candidateOf(request).last, leastLog(state))) return "log is behind";
   return outranks(state, request) ? "outranked" : undefined;
+}
+
+/**
+ * Returns the entry up to which a candidate's log must reach. A candidate that lacks a committed
+ * entry can win only by the votes of disks that were set back, so refusing it delays no election.
+ */
+function leastLog({ committedElsewhere, log }: RaftState): EntryId {
+  return isUpToDate(log.last, committedElsewhere) ? log.last : committedElsewhere;
 }
 
 /** Returns a reason to refuse the candidate that does not depend on its term or its log. */

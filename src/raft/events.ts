@@ -168,6 +168,8 @@ type DistrustEvent =
    * runtime also reports this for the node itself, whenever a configuration names it.
    */
   | { readonly type: "peerAdmitted"; readonly peer: NodeId; readonly admitted: boolean }
+  /** A member, asked at its address, knows that this entry is committed. */
+  | { readonly type: "commitHeard"; readonly entry: EntryId }
   /** This node's disk has lost something that the node had acknowledged: it no longer votes. */
   | { readonly type: "votingRevoked" }
   /** Corruption was found, repaired or truncated: `first` is now the lowest corrupt entry. */

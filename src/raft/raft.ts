@@ -37,6 +37,7 @@ import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
 import { firstProbe, isStorageFull, recordSent, sendHeartbeats } from "./replication.ts";
 import { heardAtRest, leaderRests, restIfIdle, wake, wakeLeader } from "./rest.ts";
+import { isUpToDate } from "./rules/vote.ts";
 import {
   awaitsVotes,
   backOffAfterVote,
@@ -57,6 +58,7 @@ import {
   type FollowerState,
   unfitnessOf,
   hasQuorum,
+  knownCommit,
   type LeaderState,
   mayLead,
   otherVoters,
@@ -119,6 +121,13 @@ export class Raft {
     return statusOf(this.#state);
   }
 
+  /** The newest entry of this log that is known to be committed. */
+  get committed(): EntryId | undefined {
+    const index = knownCommit(this.#state);
+    const term = this.#state.log.termAt(index);
+    return term === undefined ? undefined : { index, term };
+  }
+
   /** Whether a write has made no progress for longer than `limitMs`. */
   isDiskStalled(nowMs: number, limitMs: number): boolean {
     return this.#state.installing === undefined && this.#state.disk.stalled(nowMs, limitMs);
@@ -177,6 +186,9 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "termConfirmed":
       state.confirmedTerm = Term(Math.max(state.confirmedTerm, event.term));
       return;
+    case "commitHeard":
+      if (isUpToDate(event.entry, state.committedElsewhere)) state.committedElsewhere = event.entry;
+      return;
     case "sent":
       return recordSent(state, event);
     case "streamClosed":
@@ -234,7 +246,7 @@ const NOTHING_ON_DISK: OnDisk = {
 
 /** The state of a node before its first step. */
 function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftState {
-  const { committed = ZERO_INDEX, knownCommit = ZERO_INDEX } = onDisk;
+  const { committed = ZERO_INDEX, knownCommit: known = ZERO_INDEX } = onDisk;
   const log = new RaftLog(onDisk.log, onDisk.firstFaulty, config.membership);
 
   const peers = new Map<NodeId, Peer>();
@@ -266,7 +278,8 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     confirmedTerm: hardState.currentTerm,
     commitIndex,
     appliedIndex: commitIndex,
-    committedAtStart: larger(commitIndex, knownCommit),
+    committedAtStart: larger(commitIndex, known),
+    committedElsewhere: log.prev,
     installing: undefined,
     voteBackoffMs: VOTE_BACKOFF.firstMs,
     armedMs: undefined,

@@ -156,6 +156,8 @@ export interface RaftState {
   appliedIndex: LogIndex;
   /** An index that was known to be committed at the start. A leader brings commitIndex up to it. */
   readonly committedAtStart: LogIndex;
+  /** The newest entry that another member has called committed. */
+  committedElsewhere: EntryId;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
   /** The longest time for the next election in which this node votes (`slow-disks.ts`). */

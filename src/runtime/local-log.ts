@@ -146,6 +146,8 @@ export class LocalLog implements LogApi {
       unreached: (peer) => parts.unreached?.(peer),
       catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
       committedConfiguration: () => this.#replica?.state.configuration?.index,
+      committed: () => this.#replica?.core.committed,
+      commitHeard: (entry) => this.#replica?.core.commitHeard(entry),
     });
   }
 
@@ -171,6 +173,8 @@ export class LocalLog implements LogApi {
     replica.leader.onChange(() => this.changed());
     replica.start();
     if (this.#host.isSilent()) replica.core.hold();
+    // The handshakes before the recovery could not say what is committed.
+    this.validation.handshakes.askAll();
     return replica;
   }
 

@@ -121,6 +121,8 @@ export function toWireHandshake(handshake: Handshake): WireMeeting {
     topicRefusal: handshake.topicRefusal,
     lostPercent: handshake.lostPercent,
     committedConfiguration: handshake.committedConfiguration,
+    committedIndex: handshake.committed?.index,
+    committedTerm: handshake.committed?.term,
   };
 }
 
@@ -170,6 +172,9 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
     topicRefusal: wire.topicRefusal,
     lostPercent: wire.lostPercent,
     committedConfiguration: wire.committedConfiguration,
+    ...(wire.committedIndex !== undefined && {
+      committed: { index: wire.committedIndex as LogIndex, term: wire.committedTerm as Term },
+    }),
     ...(wire.logsCreated > 0 && {
       catalogue: { created: wire.logsCreated, logs: wire.logIds.map((id) => ({ id })) },
     }),

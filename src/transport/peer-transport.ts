@@ -96,6 +96,8 @@ export interface Handshake {
   readonly members?: readonly MemberAddress[] | undefined;
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
+  /** The newest entry that the sender knows to be committed. */
+  readonly committed?: EntryId | undefined;
   /** The receiver's status in the sender's cluster. It is set only in answers. */
   readonly standing?: MembershipStatus | undefined;
   /** Where clients reach the sender. */

@@ -3,6 +3,7 @@ import { CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { CatalogueIds } from "../../common/log-id.ts";
 import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
+import type { EntryId } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Handshake, PeerIdentity, MembershipStatus } from "../../transport/peer-transport.ts";
 import type { LogContext } from "../context.ts";
@@ -31,6 +32,10 @@ export interface ValidationEvents extends MarkEvents {
   readonly catalogueHeard: (catalogue: CatalogueIds) => void;
   /** Returns the index of the newest configuration that this node has applied. */
   readonly committedConfiguration: () => number | undefined;
+  /** Returns the newest entry that this node knows to be committed. */
+  readonly committed?: () => EntryId | undefined;
+  /** Called with the newest committed entry that a member reported at its address. */
+  readonly commitHeard?: (entry: EntryId | undefined) => void;
 }
 
 /**
@@ -117,6 +122,7 @@ export class PeerValidation {
       compared: this.marks.hasComparedWith(peer),
       members: members.toIntroduce(),
       committedConfiguration: this.#events.committedConfiguration(),
+      committed: this.#events.committed?.(),
       clientAddress: members.clientAddress(self),
       isMember: this.marks.ownDiskIsVoter,
       lostPercent: Math.round(100 * budgets.processor.lostShare),
@@ -194,12 +200,14 @@ export class PeerValidation {
    * Handles a handshake that the peer started. Its claims about disks are not trusted: they only
    * make this node ask the peer at its address.
    */
-  called({ identity, compared, mark }: Handshake): void {
+  called({ identity, committed, compared, mark }: Handshake): void {
     const { nodeId } = identity;
     const isNew =
       this.#answering.get(nodeId)?.bootId !== identity.bootId || !this.#hasAnswered(identity);
     const mayCount = compared === true && !this.marks.isSettled(nodeId);
-    if (isNew || mayCount || mark?.forgot !== undefined) this.handshakes.soon(nodeId);
+    // The peer's last answer came before it had recovered its log.
+    const knowsMore = committed !== undefined && this.committedAt(nodeId) === undefined;
+    if (isNew || mayCount || knowsMore || mark?.forgot !== undefined) this.handshakes.soon(nodeId);
   }
 
   /**
@@ -224,9 +232,16 @@ export class PeerValidation {
     const isOlder = (theirs.committedConfiguration ?? ours) < ours;
     if (theirs.standing === "removed" && !isOlder) this.#events.removed(peer.nodeId, term);
 
+    this.#events.commitHeard?.(theirs.committed);
     if (theirs.catalogue !== undefined) this.#events.catalogueHeard(theirs.catalogue);
     this.#noteReach(peer.nodeId, theirs.standing);
     return this.marks.compare(theirs);
+  }
+
+  /** Returns the committed entry that the peer reported in its last answer. */
+  committedAt(peer: NodeId): EntryId | undefined {
+    const answer = this.#answers.get(peer);
+    return answer && this.refusal(answer.identity) === undefined ? answer.committed : undefined;
   }
 
   /** Whether the peer has answered a handshake of this log since the peer last started. */

@@ -1,4 +1,4 @@
-import type { Effect, Proposal, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { Effect, EntryId, Proposal, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogContext, StepObserver } from "../context.ts";
 import type { Core, EventPayload } from "./replica-context.ts";
 import type { Rest } from "./features/named-logs/rest.ts";
@@ -99,6 +99,16 @@ export class CoreLoop implements Core {
 
   status(): RaftStatus {
     return this.#rest.withContacts(this.#raft.status());
+  }
+
+  get committed(): EntryId | undefined {
+    return this.#raft.committed;
+  }
+
+  /** Tells the core of an entry that a member knows to be committed, unless it has that entry. */
+  commitHeard(entry: EntryId | undefined): void {
+    if (entry === undefined || entry.index <= (this.committed?.index ?? 0)) return;
+    this.post({ type: "commitHeard", entry });
   }
 
   lacksSpaceFor(proposal: Proposal): boolean {

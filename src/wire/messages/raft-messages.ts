@@ -111,6 +111,9 @@ export interface WireMeeting {
   readonly lostPercent?: number | undefined;
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
+  /** The newest entry that the sender knows to be committed. */
+  readonly committedIndex?: number | undefined;
+  readonly committedTerm?: number | undefined;
 }
 
 export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";

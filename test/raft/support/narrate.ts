@@ -89,6 +89,8 @@ export function describeEvent(event: RaftEvent): string {
       return "wakes";
     case "received":
       return `< ${event.from} ${describeMessage(event.message)}`;
+    case "commitHeard":
+      return `learns that ${id(event.entry)} is committed`;
     case "termConfirmed":
       return `learns that a peer is in term ${event.term}`;
     case "proposed":

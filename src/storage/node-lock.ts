@@ -11,7 +11,7 @@ import { HeldFolder, inodeIn } from "./node-held-folder.ts";
 import { explainedError, failing } from "./node-io-error.ts";
 import { isOwnClaim, ownClaim } from "./node-own-claims.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
-import { findShared } from "./node-shared-files.ts";
+import { refuseLinks } from "./node-shared-files.ts";
 
 /*
  * Node.js has no file locks, so the lock is a socket in the directory. Only users who may write
@@ -140,6 +140,7 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
       }
     }
 
+    await refuseLinks(place.at, directory);
     await writeHolder(place, claimed);
     // The first version takes the old name and then reads `LOCK`. So either it sees our `LOCK`, or
     // this second attempt sees it.
@@ -157,22 +158,12 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
   };
 }
 
-/** Throws unless the directory is a copy that shares no file with the one that `holder` uses. */
+/** Throws unless the directory is a copy of the one that `holder` uses. */
 async function refuseUnlessSeparate(place: Place, holder: Holder, claimed: boolean): Promise<void> {
-  await refuseShared(place, holder);
-
   // A copy on another device looks like another mount of the same files.
   if (claimed && (await isCopied(holder, place))) return;
   const file = path.join(place.directory, LOCK_FILE);
   throw inUse(place.directory, holder.pid, `remove ${file} if this directory is a copy`);
-}
-
-async function refuseShared({ at, directory }: Place, { pid, inode }: Holder): Promise<void> {
-  const shared = inode === undefined ? undefined : await findShared(at, pid, inode);
-  if (shared === undefined) return;
-
-  const cause = `${path.join(directory, shared)} may be shared with the original`;
-  throw inUse(directory, pid, `make a full copy with cp -RL, because ${cause}`);
 }
 
 /** Deletes a file of the lock. A file that stays is harmless, as it is after a crash. */
@@ -503,11 +494,4 @@ export async function hasCopiedLock(directory: string): Promise<boolean> {
   const holder = await readHolder(place).catch(() => undefined);
   if (holder === undefined || !(await isCopied(holder, place))) return false;
   return (await verdictOn(holder)) === "running";
-}
-
-/** @throws InUseError if a directory with a copied `LOCK` may share a file with its original. */
-export async function refuseSharedCopy(directory: string): Promise<void> {
-  const place = { directory, at: directory };
-  const holder = await readHolder(place);
-  if (holder !== undefined) await refuseShared(place, holder);
 }

@@ -1,71 +1,40 @@
-// This file finds out whether a copy of a data directory has files in common with its original.
+// The lock covers only its own directory, so no file in it may also belong to another one.
 import fs from "node:fs/promises";
 import path from "node:path";
+import { FatalError } from "../common/errors.ts";
 import { codeOf } from "./disk/file-system.ts";
-import { LOCK_FILE } from "./disk/layout.ts";
-import { inodeIn } from "./node-held-folder.ts";
+import { HARD_STATE_FILE, pairOf } from "./disk/layout.ts";
 import { failing } from "./node-io-error.ts";
 import { sortFiles } from "./own-files.ts";
 
 /**
- * Returns the name of a file or folder of Balsa that `copy` may share with the directory `inode`,
- * which the process `pid` holds. Only Linux shows that directory. Where it cannot be seen, every
- * link and every folder on another device counts as shared.
+ * Refuses a directory whose folders or state files are links. `cp -R` and `cp -al` give a copy the
+ * same ones, and nothing tells the copy from its original.
+ * @param at the path by which this process reaches `directory`
  */
-export async function findShared(
-  copy: string,
-  pid: number,
-  inode: string,
-): Promise<string | undefined> {
-  const ofOriginal = await inodesOfOriginal(pid, inode).catch(() => undefined);
-  const { dev } = await failing("look at", copy, fs.stat(copy));
-
-  async function isShared(at: string): Promise<boolean> {
-    if (ofOriginal !== undefined) return ofOriginal.has(await inodeAt(at));
-
-    const own = await failing("look at", at, fs.lstat(at));
-    return own.isDirectory() ? own.dev !== dev : own.isSymbolicLink() || own.nlink > 1;
-  }
-
-  for (const at of await ownPaths(copy)) {
-    if (await isShared(at)) return path.relative(copy, at);
-  }
-  return undefined;
-}
-
-/** Lists the original through the descriptor by which its owner holds it. */
-async function inodesOfOriginal(
-  pid: number,
-  inode: string,
-): Promise<ReadonlySet<string | undefined> | undefined> {
-  const open = new Set<string | undefined>();
-  for (const descriptor of await fs.readdir(`/proc/${pid}/fd`)) {
-    const original = `/proc/${pid}/fd/${descriptor}`;
-    const held = await inodeAt(original);
-    if (held !== undefined) open.add(held);
-    if (held !== inode) continue;
-
-    const inodes = await Promise.all((await ownPaths(original)).map(inodeAt));
-    // An owner that has closed the directory meanwhile has left an incomplete list.
-    if ((await inodeAt(original)) !== inode) return undefined;
-    return new Set(inodes.filter((one) => one !== undefined));
-  }
-
-  // The owner has closed the original, or is older than 0.9.0 and holds only files in it.
-  return open;
-}
-
-async function ownPaths(directory: string): Promise<readonly string[]> {
+export async function refuseLinks(at: string, directory: string): Promise<void> {
   const list = (folder: string) => failing("list", folder, fs.readdir(folder).catch(unlessAbsent));
-  const { folders, own } = await sortFiles({ list }, directory);
+  const { folders, own } = await sortFiles({ list }, at);
+  const states = own.filter((one) => pairOf(HARD_STATE_FILE).includes(path.basename(one)));
 
-  // An error that named `LOCK` would invite a user to delete it.
-  return [...folders, ...own].filter((one) => !path.basename(one).startsWith(LOCK_FILE));
+  for (const one of [...folders, ...states]) {
+    const stats = await failing("look at", one, fs.lstat(one).catch(unlessAbsent));
+    const shown = path.join(directory, path.relative(at, one));
+    if (stats?.isSymbolicLink() === true) {
+      throw refusal(`${shown} is a link`, "mount the other disk there, or use a full copy");
+    }
+    if (stats?.isFile() === true && stats.nlink > 1) {
+      throw refusal(`${shown} has a hard link`, "delete the other copy, or use a full copy");
+    }
+  }
 }
 
-async function inodeAt(at: string): Promise<string | undefined> {
-  const stats = await failing("look at", at, fs.stat(at, { bigint: true }).catch(unlessAbsent));
-  return stats && inodeIn(stats);
+function refusal(fact: string, fix: string): FatalError {
+  const risk = "so another directory may write the same records";
+  return new FatalError(
+    "config",
+    `${fact}, ${risk}; ${fix}, as cp -RL makes (nothing was changed)`,
+  );
 }
 
 function unlessAbsent(error: unknown): undefined {

@@ -11,8 +11,10 @@ import {
 } from "../../runtime/offline/restore/histories.ts";
 import { planPruning, pruneBackups } from "../../runtime/offline/restore/prune-backups.ts";
 import { faultsOf } from "../../runtime/offline/restore/verify-backup.ts";
+import { hideFromGit } from "../../server/git-ignore.ts";
 import {
   type Backup,
+  BACKUP_PATTERNS,
   type BackupLog,
   backupPath,
   listBackups,
@@ -121,7 +123,8 @@ async function backUp(
     if (node === undefined) throw new LogError("NO_QUORUM", "no node leads", { hint: "try again" });
 
     const { clusterId, clusterVersion } = node;
-    const place = { fileSystem: nodeFileSystem, folder: args.folder };
+    const prepared = () => hideFromGit(args.folder, BACKUP_PATTERNS);
+    const place = { fileSystem: nodeFileSystem, folder: args.folder, prepared };
     return await createBackup({ ...place, ...listed, clusterId, clusterVersion, wallMs, notes });
   } finally {
     for (const note of notes) say(note);

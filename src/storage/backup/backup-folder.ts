@@ -32,6 +32,8 @@ import { parseCheckpointName } from "../snapshots/checkpoint-file.ts";
  * A `.backup` file is JSON: `{sha256, backup}`, where `sha256` is that of `backup` as compact JSON.
  */
 const FILES = "files";
+/** The names in a backup folder, as patterns of a shell. */
+export const BACKUP_PATTERNS: readonly string[] = [FILES, "*.backup", `${LOCK_FILE}*`];
 const BACKUP_NAME = /^(\d{8}T\d{6}Z)\.backup$/;
 const UNFINISHED = ".part";
 const FIRST_VERSION = 1;

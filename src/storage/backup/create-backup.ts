@@ -32,6 +32,8 @@ export interface LogToCopy {
 interface CreateOptions {
   readonly fileSystem: FileSystem;
   readonly folder: string;
+  /** Called when the folder has proved to be one for backups, before any record is in it. */
+  readonly prepared?: () => Promise<void>;
   readonly clusterId: string;
   readonly clusterVersion: number;
   /** All logs of the cluster, including the default log. */
@@ -57,6 +59,7 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
 
   try {
     await prepareFolder(fileSystem, folder);
+    await options.prepared?.();
 
     const { backups } = await listBackups(fileSystem, folder);
     const other = backups.find((backup) => backup.clusterId !== clusterId);

@@ -8,6 +8,7 @@ import {
   CUT_FILE,
   directoryOf,
   isBalsaFile,
+  isKeptCut,
   join,
   KEYS_DIRECTORY,
   LOG_DIRECTORY,
@@ -91,7 +92,8 @@ export async function removeLogDirectory(fileSystem: FileSystem, path: string): 
 }
 
 function inLogDirectory(name: string): boolean | Rule {
-  return FOLDERS.get(name) ?? (isBalsaFile(name) || OTHER_FILES.includes(name));
+  const rule = FOLDERS.get(isKeptCut(name) ? LOG_DIRECTORY : name);
+  return rule ?? (isBalsaFile(name) || OTHER_FILES.includes(name));
 }
 
 function isOfSnapshots(name: string): boolean {

@@ -187,7 +187,7 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
     ...(others.length === 0 ? [] : [`- No node starts in ${others.join(" or ")} any more.`]),
     !isCut
       ? "- Nothing is deleted."
-      : `- COPY ${path} first: what is lost is also removed from it.`,
+      : "- The segments that are cut stay in a folder cut-… beside log/, until you delete it.",
   ];
   return `${lines.join("\n")}\n\n`;
 }

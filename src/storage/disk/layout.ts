@@ -31,6 +31,8 @@ export const RESERVE_FILE = "RESERVE";
 export const DIVERGENCE_FILE = "state-diverged";
 /** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
 export const CUT_FILE = "rescue-cut";
+/** A folder with this prefix has the segments that a rescue has cut, as they were before. */
+export const KEPT_CUT_PREFIX = "cut-";
 /** This empty file says that a program builds its state from the default log. */
 export const STATE_MARK_FILE = "has-state-machine";
 /** This empty file says that a search of the default log and its remote store found no state. */
@@ -62,7 +64,10 @@ const OURS: ReadonlySet<string> = new Set([
 ]);
 
 /** The names of {@link isBalsaFile} as patterns of a shell. */
-export const BALSA_FILE_PATTERNS: readonly string[] = [...OURS, `${CLAIM_PREFIX}*`, "node.ndjson*"];
+export const BALSA_FILE_PATTERNS: readonly string[] = [
+  ...OURS,
+  ...[CLAIM_PREFIX, KEPT_CUT_PREFIX, "node.ndjson"].map((prefix) => `${prefix}*`),
+];
 
 /** Whether Balsa uses this name in a data directory. */
 export function isBalsaFile(name: string): boolean {
@@ -73,6 +78,10 @@ export function isBalsaFile(name: string): boolean {
 export function precedesIdentity(name: string): boolean {
   if (name === LOCK_FILE || name === DIVERGENCE_FILE) return true;
   return isClaim(name) || name.startsWith("node.ndjson");
+}
+
+export function isKeptCut(name: string): boolean {
+  return /^cut-\d+-[0-9a-f]{8}(\.new)?$/.test(name);
 }
 
 /** Whether this is the name of a socket of the lock. */

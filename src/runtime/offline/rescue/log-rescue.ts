@@ -17,6 +17,7 @@ import {
   openOnOverlay,
   type RescuePorts,
 } from "./opened-log.ts";
+import { keepCutSegments } from "./place-copy.ts";
 import {
   repairCheckpoint,
   repairEntries,
@@ -163,6 +164,8 @@ export class LogRescue {
     try {
       const { nodeId, diskId } = opened.data.identity.current;
       const controls = await controlsFor({ nodeId, diskId });
+      const { cutAt } = this.choice.log;
+      if (cutAt !== undefined) await keepCutSegments(opened, cutAt.index);
       const repaired = await repairFromCopies(this.#ports, this.#others, opened, best);
       repaired.end(term, nodeId, controls);
 

@@ -9,7 +9,7 @@ import type {
   GroupPlace,
 } from "../runtime/replica/features/cursors/cursors-api.ts";
 import type { KafkaGroupsApi } from "../runtime/replica/features/cursors/kafka-groups-api.ts";
-import type { SourceId } from "../statemachine/cursors.ts";
+import { lastOffsetOf, type SourceId } from "../statemachine/cursors.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   ForgetNameRequest,
@@ -41,9 +41,11 @@ export async function openName(
   { log }: ServiceContext,
   { holder, name, resumes }: OpenNameRequest,
 ): Promise<OpenNameResponse> {
-  const opened = await log.replica().cursors.open("producer", name, { holder, resumes });
+  const { cursors } = log.replica();
+  const opened = await cursors.open("producer", name, { holder, resumes });
   const { id, epoch, next, term, barrier } = opened;
-  return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier };
+  const lastOffset = lastOffsetOf(cursors.find("producer", name) ?? { latest: [] });
+  return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier, lastOffset };
 }
 
 /** Handles `Names`: lists the producers and groups, with the log's offsets for computing lag. */

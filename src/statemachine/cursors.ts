@@ -158,6 +158,12 @@ export function nextAfter(kind: CursorKind, sequence: number, recordCount: numbe
   return kind === "group" ? sequence : sequence + recordCount;
 }
 
+/** Returns the offset of the last record that a named producer has appended. */
+export function lastOffsetOf({ latest }: Pick<Cursor, "latest">): Offset | undefined {
+  const last = latest.at(-1);
+  return last && ((last.offset + last.next - last.sequence - 1) as Offset);
+}
+
 /** Whether the name was last used more than {@link NAME_EXPIRATION_MS} before `timestamp`. */
 export function hasExpired({ usedMs }: Cursor, timestamp: number): boolean {
   return usedMs + NAME_EXPIRATION_MS < timestamp;

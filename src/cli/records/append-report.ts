@@ -78,16 +78,10 @@ function nextStep(
 
 /** Returns a warning if the sequence numbers of a named import look like a mistake. */
 export function importWarning(
-  { beyondInput, knownEnd = 0, skipped, acknowledged }: ImportResult,
+  { knownEnd = 0, acknowledged }: ImportResult,
   { producer, sequence = knownEnd }: Numbering,
 ): string | undefined {
   const known = `the log knows "${producer}" up to sequence ${knownEnd - 1}`;
-  if (beyondInput > 0) {
-    return (
-      `the input has only ${pluralize(skipped, "record")}, but ${known}, so nothing was ` +
-      "appended; if this is another input, give it another --producer"
-    );
-  }
   if (knownEnd > 0 && sequence > knownEnd && acknowledged > 0) {
     return `${known}, and the input began at ${sequence}: the numbers between are left out`;
   }

@@ -1,11 +1,12 @@
 import { LogError } from "../../common/errors.ts";
 import type { Clock, Scheduler } from "../../common/ports.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
+import { hasSameContent, otherInput } from "../../wire/records/same-input.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { DelayOptions } from "./delays.ts";
-import type { Log } from "../log.ts";
+import type { BalsaLog, Log } from "../log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
-import type { AppendInput } from "../record.ts";
+import type { AppendInput, LogRecord } from "../record.ts";
 import { isTransient } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 
@@ -86,6 +87,10 @@ export interface ImportResult {
 const MAX_BUFFERED_BYTES = 16 << 20;
 const INTERRUPT_GRACE_MS = 2_000;
 const REOPEN_MS = 100;
+const PAGE_RECORDS = 1000;
+
+/** Without `read`, an import cannot compare what it skips. */
+type ImportLog = Pick<Log, "producer"> & Partial<Pick<BalsaLog, "read">>;
 
 /**
  * Appends the batches in order, many at a time. Whatever fails, the written records are a prefix of
@@ -93,7 +98,7 @@ const REOPEN_MS = 100;
  * @throws LogError CLOSED | INVALID_ARGUMENT before anything is read
  */
 export async function importRecords(
-  client: Pick<Log, "producer">,
+  client: ImportLog,
   batches: AsyncIterable<Batch> | Iterable<Batch>,
   options: ImportOptions,
 ): Promise<ImportResult> {
@@ -104,10 +109,11 @@ export async function importRecords(
     // The import limits the buffer itself, so the producer need never refuse an append.
     maxBufferedBytes: Number.MAX_SAFE_INTEGER,
   });
-  return await new Import(producer, options).run(batches);
+  return await new Import(client, producer, options).run(batches);
 }
 
 class Import {
+  readonly #log: ImportLog;
   readonly #producer: Producer;
   readonly #options: ImportOptions;
   /** Ends when the caller's signal aborts, or when the first append fails. */
@@ -127,7 +133,8 @@ class Import {
   #unknown = 0;
   #failure: LogError | undefined;
 
-  constructor(producer: Producer, options: ImportOptions) {
+  constructor(log: ImportLog, producer: Producer, options: ImportOptions) {
+    this.#log = log;
     this.#producer = producer;
     this.#options = options;
     this.#firstSequence = options.sequence;
@@ -175,6 +182,7 @@ class Import {
     const input = each(batches);
     // A pipe or a file may always have more data, so pause regularly to process acknowledgements.
     const slice = new TimeSlice(this.#options);
+    let lastSkipped: AppendInput | undefined;
     try {
       for (;;) {
         if (slice.isOver) await slice.next();
@@ -182,11 +190,19 @@ class Import {
 
         // Waiting for input must not delay the report of a failure.
         const { done, value: read } = await within(signal, input.next());
-        if (done === true) return;
+        if (done === true) {
+          if (lastSkipped && this.#stillKnown > 0) await this.#compare(lastSkipped, true);
+          return;
+        }
 
         if (name !== undefined && this.#knownEnd === undefined) await this.#openName();
         const known = Math.min(read.length, this.#stillKnown);
         this.#skipped += known;
+        lastSkipped = read[known - 1];
+        // The first batch is compared too, because a pipe may take days to reach the last record.
+        if (lastSkipped && (this.#skipped === known || this.#stillKnown === 0)) {
+          await this.#compare(lastSkipped, false);
+        }
         if (known === read.length) continue;
         if (this.#skipped > 0 && this.#options.expectLastKeyOffset !== undefined) {
           throw partlyKnown();
@@ -202,11 +218,16 @@ class Import {
   }
 
   async #openName(): Promise<void> {
+    this.#knownEnd = ((await this.#despiteOutages(() => this.#producer.lastSequence)) ?? -1) + 1;
+    this.#firstSequence ??= this.#knownEnd;
+  }
+
+  async #despiteOutages<T>(call: () => Promise<T>): Promise<T> {
     const { signal } = this.#reading;
     const { onOutage } = this.#options;
-    while (this.#knownEnd === undefined) {
+    for (;;) {
       try {
-        this.#knownEnd = ((await within(signal, this.#producer.lastSequence)) ?? -1) + 1;
+        return await within(signal, call());
       } catch (thrown) {
         const error = LogError.from(thrown);
         if (onOutage === undefined || signal.aborted || !isOutage(error)) throw thrown;
@@ -214,8 +235,56 @@ class Import {
         await sleep(this.#options.scheduler, REOPEN_MS, signal);
       }
     }
+  }
 
-    this.#firstSequence ??= this.#knownEnd;
+  /**
+   * Refuses the input if the record that it has just skipped is not the stored one.
+   * @param endsEarly whether the log has more records than the input, which then needs a proof
+   */
+  async #compare(skipped: AppendInput, endsEarly: boolean): Promise<void> {
+    const sequence = (this.#nextSequence ?? 0) - 1;
+    const stored = await this.#despiteOutages(() => this.#stored(sequence, endsEarly));
+    if (stored === undefined ? !endsEarly : hasSameContent(stored, skipped)) return;
+
+    const why =
+      stored === undefined
+        ? `that had ${this.#stillKnown} more records`
+        : `record ${this.#skipped} differs from the one at offset ${stored.offset}`;
+    this.#skipped = 0;
+    throw otherInput(this.#options.name ?? "", why);
+  }
+
+  /**
+   * Finds the record with this sequence, unless it is deleted or may not be read.
+   * @param searches whether to look among the records of other writers, which may take long
+   */
+  async #stored(sequence: number, searches: boolean): Promise<LogRecord | undefined> {
+    const opened = this.#producer instanceof LogProducer ? this.#producer.firstOpening : undefined;
+    if (opened?.lastOffset === undefined) return undefined;
+    const isReached = ({ producer }: LogRecord): boolean =>
+      producer?.id === opened.producerId && producer.sequence <= sequence;
+    const isWanted = (one: LogRecord) => isReached(one) && one.producer?.sequence === sequence;
+
+    const end = opened.lastOffset + 1;
+    const probed = await this.#before(Math.max(0, end - (opened.nextSequence - 1 - sequence)), 1);
+    if (probed.some(isWanted) || !searches) return probed.find(isWanted);
+
+    for (let before = end; ; ) {
+      const page = await this.#before(before, PAGE_RECORDS);
+      const oldest = page.at(-1);
+      if (oldest === undefined || page.some(isReached)) return page.find(isWanted);
+      before = oldest.offset;
+    }
+  }
+
+  async #before(offset: number, count: number): Promise<LogRecord[]> {
+    const options = { backward: true, signal: this.#reading.signal };
+    try {
+      return (await this.#log.read?.(offset, count, options)) ?? [];
+    } catch (thrown) {
+      if (isOutage(LogError.from(thrown)) || options.signal.aborted) throw thrown;
+      return [];
+    }
   }
 
   /** The sequence of the input's next record, if the records have sequences. */

@@ -4,7 +4,7 @@ import { type Deferred, deferred } from "../../common/promises.ts";
 import { afterCongestion, type Random, randomInteger } from "../../common/ports.ts";
 import { Scope, sleep } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
-import type { ProducerOpened } from "../../wire/messages/log-messages.ts";
+import type { OpenNameResponse, ProducerOpened } from "../../wire/messages/log-messages.ts";
 import {
   type AppendBuffer,
   markWritten,
@@ -47,6 +47,8 @@ const NO_LINK = "no link";
  * explains why this writes every record exactly once.
  */
 export class ProducerSession {
+  /** What the log had under the producer's name when this producer took it. */
+  firstOpening: OpenNameResponse | undefined;
   readonly #context: ClientContext;
   readonly #buffer: AppendBuffer;
   readonly #sender: BatchSender;
@@ -315,6 +317,7 @@ export class ProducerSession {
     }
 
     if (this.#producerId === 0) this.#buffer.continueAt(opened.nextSequence);
+    this.firstOpening ??= opened;
     this.#producerId = opened.producerId;
     this.#epoch = opened.producerEpoch;
     this.#beginning ??= deferred<number>();

@@ -188,6 +188,11 @@ export class LogProducer<V> implements Producer<V> {
     return last;
   }
 
+  /** What the log had under the name. It is known once `lastSequence` has resolved. */
+  get firstOpening(): ProducerSession["firstOpening"] {
+    return this.#session.firstOpening;
+  }
+
   /** Returns the milliseconds since appends were last seen moving over a slow link. */
   sinceCongested(): number {
     return this.#session.sinceCongested();

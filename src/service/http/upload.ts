@@ -4,6 +4,10 @@ import { copyError, invalid, LogError, type Outcome } from "../../common/errors.
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
+import { lastOffsetOf } from "../../statemachine/cursors.ts";
+import type { LogRecord } from "../../wire/messages/log-messages.ts";
+import { frameRecords, iterateFrames } from "../../wire/records/frame-records.ts";
+import { hasSameContent, otherInput } from "../../wire/records/same-input.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
 import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";
@@ -23,6 +27,7 @@ import { HttpError, ignoredHeaders, mediaTypeIn } from "./headers.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
 import type { Caller } from "../logs.ts";
 import type { PendingAppends } from "../pending-appends.ts";
+import { frameBytes } from "../read.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */
 const BATCH_RECORDS = 10_000;
@@ -48,8 +53,6 @@ interface Written {
   readonly records: number;
   /** The number of those records that an earlier request had already appended. */
   readonly duplicates?: number;
-  /** How many more lines the log has under the producer name than the whole request contains. */
-  readonly beyondInput?: number;
   readonly warning?: string;
   /** The JSON fields in the lines that are not part of a record. */
   readonly ignoredFields?: readonly string[];
@@ -85,6 +88,8 @@ export class Upload {
   #batchBytes = 0;
   readonly #name: string | undefined;
   #producer: CursorOpened | undefined;
+  /** The last record under the producer name, unless the log has deleted it. */
+  #lastStored: LogRecord | undefined;
   #written: Written = { records: 0 };
 
   /** @throws LogError INVALID_ARGUMENT, with the status 415 if the body is multipart */
@@ -161,7 +166,20 @@ export class Upload {
   async open(): Promise<void> {
     const name = this.#name;
     if (name === undefined) return;
-    this.#producer = await this.#handlers.context.log.replica().cursors.open("producer", name);
+    const { cursors, reader } = this.#handlers.context.log.replica();
+    this.#producer = await cursors.open("producer", name);
+
+    const offset = lastOffsetOf(cursors.find("producer", name) ?? { latest: [] });
+    if (offset === undefined || offset < reader.logStartOffset) return;
+    const [frame] = iterateFrames(frameBytes(await reader.read(offset, 1, "local")));
+    if (frame?.header.type !== "data") return;
+    this.#lastStored = frameRecords(frame).find((record) => record.offset === offset);
+  }
+
+  /** The records that were skipped are not those of the log, so none counts as written. */
+  #otherInput(why: string): LogError {
+    this.#written = { records: 0 };
+    return otherInput(this.#name ?? "", why);
   }
 
   /** Returns whether the client can repeat the request without writing any record twice. */
@@ -199,12 +217,9 @@ export class Upload {
     else if (last !== undefined) this.#take(last);
     if (this.#batch.length > 0) await this.#send();
 
-    const beyondInput = (this.#producer?.next ?? 0) - this.#records;
-    const warning =
-      "the log knows more lines under this name, so nothing was appended; " +
-      "if this is another input, give it another name";
-    if (this.#records > 0 && beyondInput > 0) {
-      this.#written = { ...this.#written, beyondInput, warning };
+    const known = this.#producer?.next ?? 0;
+    if (this.#records > 0 && this.#records < known) {
+      throw this.#otherInput(`that had ${known} records, and this has ${this.#records}`);
     }
 
     // A shipper that has nothing to send may send an empty array.
@@ -245,6 +260,10 @@ export class Upload {
     if (record === undefined) return false;
 
     if (this.#records++ < (this.#producer?.next ?? 0)) {
+      const stored = this.#records === this.#producer?.next ? this.#lastStored : undefined;
+      if (stored !== undefined && !hasSameContent(stored, record)) {
+        throw this.#otherInput(`${place} differs from the record at offset ${stored.offset}`);
+      }
       this.#written = { records: this.#records, duplicates: this.#records };
       return false;
     }

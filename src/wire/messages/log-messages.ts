@@ -209,6 +209,10 @@ export interface OpenNameResponse {
   readonly term: number;
   /** This has the same meaning as in ProducerOpened. */
   readonly barrier: number;
+  /**
+   * The offset of the last record that was appended under the name. An older node leaves it unset.
+   */
+  readonly lastOffset?: number | undefined;
 }
 
 /** The first message joins the group. Every message, even an empty one, is a heartbeat. */

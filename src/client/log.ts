@@ -17,14 +17,14 @@ import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
 import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import type { AlsoAccepted } from "./also-accepted.ts";
-import { type AnyNames, looksLikeMilliseconds } from "./usage-warnings.ts";
+import type { AnyNames } from "./usage-warnings.ts";
 import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
 import {
   type AtOffset,
+  refuseMissingKey,
   TAIL_OPTIONS,
-  type TailOptions,
   type WideTailOptions,
   withPlainPositions,
 } from "./reading/read-options.ts";
@@ -38,11 +38,6 @@ import {
   VIEW_OPTIONS,
   type ViewOptions,
 } from "./reading/view.ts";
-
-const WITHOUT_KEY =
-  'reads the records of all keys, because "key" has no value. To read all, leave "key" out.';
-const TIME_AS_OFFSET =
-  'reads the number in "from" as an offset. For a time, write from: { timestamp }.';
 
 export interface LogOffsets {
   /** The first offset that can be read. */
@@ -158,6 +153,7 @@ export class LogHandle implements BalsaLog {
   group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V> {
     options ??= {};
     refuseMisspeltSource(options);
+    refuseMissingKey(options);
     this.#check("group()", options, GROUP_OPTIONS);
     const group: LogGroup<V> = new LogGroup<V>(this.#context, name, options, () =>
       this.#writers.release(group),
@@ -184,12 +180,7 @@ export class LogHandle implements BalsaLog {
   tail<V = Uint8Array>(given?: WideTailOptions<V>): Tail<V> {
     const options = withPlainPositions(given ?? {});
     this.#check("tail()", options, TAIL_OPTIONS);
-    if (lacksItsKey(options)) {
-      this.#context.mistakes?.report("tail()", "empty key", () => WITHOUT_KEY);
-    }
-    if (looksLikeMilliseconds(given?.from)) {
-      this.#context.mistakes?.report("tail()", "time as offset", () => TIME_AS_OFFSET);
-    }
+    refuseMissingKey(options);
     warnOfFurtherPartitions(this.#context, "reads");
     return new TailIterator<V>(this.#context, options);
   }
@@ -243,10 +234,4 @@ export class LogHandle implements BalsaLog {
     refuseOtherLog(options, this.name);
     this.#context.mistakes?.checkOptions(call, options, names);
   }
-}
-
-/** A caller that also names `keyPrefix` passes optional filters on, so it expects empty ones. */
-function lacksItsKey(options: Pick<TailOptions, "key">): boolean {
-  const given: object = Object(options);
-  return "key" in given && (given.key ?? null) === null && !("keyPrefix" in given);
 }

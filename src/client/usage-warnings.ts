@@ -29,12 +29,10 @@ type RuleFor<V> = [NestedIn<V>] extends [never]
       ? string extends V
         ? true
         : true | { readonly oneOf: Record<V, true> }
-      : Date extends V
-        ? true | "time"
-        : true
+      : true
   : Names<NestedIn<V>> | "opaque";
 
-type Rule = true | "boolean" | "opaque" | "time" | AnyNames;
+type Rule = true | "boolean" | "opaque" | AnyNames;
 
 /** A list like {@link Names}, for options of any type. */
 export interface AnyNames {
@@ -157,7 +155,6 @@ export class UsageWarnings {
 
   #checkValue(call: string, name: string, value: unknown, rule: Exclude<Rule, true>): void {
     if (rule === "opaque" || value === undefined || value === null) return;
-    if (rule === "time") return this.#checkTime(call, name, value);
 
     const choices = rule === "boolean" ? undefined : (rule["oneOf"] as AnyNames | undefined);
     if (rule !== "boolean" && choices === undefined) {
@@ -176,12 +173,6 @@ export class UsageWarnings {
       const shown = isText ? quoted([value]) : kindOf(value);
       return `does not know ${shown} as "${name}". Give ${right}.`;
     });
-  }
-
-  #checkTime(call: string, name: string, time: unknown): void {
-    if (!looksLikeSeconds(time)) return;
-    const text = () => `reads "${name}" as a time in 1970. Give milliseconds, not seconds.`;
-    this.report(call, name, text);
   }
 
   #reportNames(call: string, given: Record<string, unknown>, names: AnyNames, path: string): void {

@@ -52,7 +52,7 @@ export function conditionIn(
   inputs: readonly unknown[],
   mistakes: UsageWarnings | undefined,
 ): AppendExpectation | undefined {
-  const condition = givenCondition(call, options, inputs[0], mistakes);
+  const condition = givenCondition(options, inputs[0]);
   if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[])) {
     mistakes?.report(call, "several keys", () => ONLY_FIRST_KEY);
   }
@@ -63,12 +63,7 @@ const ONLY_FIRST_KEY =
   "checks only that the key of the first record does not exist, but the batch has other keys " +
   "too. To check each key, append its records on their own.";
 
-function givenCondition(
-  call: string,
-  options: ConditionOptions,
-  first: unknown,
-  mistakes: UsageWarnings | undefined,
-): AppendExpectation | undefined {
+function givenCondition(options: ConditionOptions, first: unknown): AppendExpectation | undefined {
   const { expect, ifOffset } = options;
   if ((expect === undefined || expect === null) && !("ifOffset" in options)) return undefined;
 
@@ -84,16 +79,16 @@ function givenCondition(
   }
 
   if (condition.nextOffset !== undefined || condition.lastKeyOffset !== undefined) return condition;
-  const name = expect === undefined || expect === null ? "ifOffset" : "expect";
-  mistakes?.report(call, `empty ${name}`, () => withoutCondition(name));
-  return undefined;
+  throw withoutOffset(expect === undefined || expect === null ? "ifOffset" : "expect");
 }
 
-function withoutCondition(name: "expect" | "ifOffset"): string {
+/** An offset is undefined if the entry that should have it is missing, so the writer may race. */
+function withoutOffset(name: "expect" | "ifOffset"): LogError {
   const right = name === "expect" ? "expect: { lastKeyOffset: null }" : "ifOffset: null";
-  return (
-    `writes without a condition, because "${name}" has no offset. For a key that must not exist, ` +
-    `write ${right}, as in entry?.offset ?? null. To write in any case, leave "${name}" out.`
+  return invalid(
+    `the condition "${name}" has no offset`,
+    `for a key that must not exist, write ${right}, as in entry?.offset ?? null; ` +
+      `to write in any case, leave "${name}" out`,
   );
 }
 

@@ -10,7 +10,12 @@ import {
   type CallOptions,
   type ClientContext,
 } from "../connection/calls.ts";
-import { looksLikeSeconds, type Names, onlyOneOf } from "../usage-warnings.ts";
+import {
+  looksLikeMilliseconds,
+  looksLikeSeconds,
+  type Names,
+  onlyOneOf,
+} from "../usage-warnings.ts";
 import { type Codec, type LogRecord, readKey } from "../record.ts";
 
 /**
@@ -102,7 +107,7 @@ export const DEFAULT_MAX_BYTES = 512 * 1024;
 export const FROM_NAMES: Names<Exclude<From, string>> = onlyOneOf({
   offset: true,
   last: true,
-  timestamp: "time",
+  timestamp: true,
 });
 
 export const CONSISTENCIES = { oneOf: { linearizable: true, local: true } } as const;
@@ -144,6 +149,14 @@ export function checkBatchesOptions({ mistakes }: ClientContext, options: Batche
 /** Turns a number in `from` into `{ offset }`, and an `{ offset }` in `to` into a number. */
 export function withPlainPositions<V>(options: WideTailOptions<V>): TailOptions<V> {
   const { from, to } = options;
+  for (const [name, place] of Object.entries({ from, to })) {
+    if (!looksLikeMilliseconds(place)) continue;
+    throw invalid(
+      `${name} is a number that looks like a time`,
+      `write ${name}: { timestamp } for a time, or ${name}: { offset } for an offset`,
+    );
+  }
+
   const isOffsetObject = typeof to === "object" && to !== null && "offset" in to;
   if (typeof from !== "number" && !isOffsetObject) return options as TailOptions<V>;
 
@@ -198,13 +211,9 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
 
   const { timestamp } = to;
   checkTime("to.timestamp", timestamp);
-  // Null, "" and a timestamp in seconds are refused. They would be read as times in 1970, so the
-  // tail would end without a record.
+  // Null and "" would be read as times in 1970, so the tail would end without a record.
   if (typeof timestamp !== "number" && !isDate(timestamp)) {
     throw invalid(`to.timestamp is ${shownOption(timestamp)}`, TIME_HINT);
-  }
-  if (looksLikeSeconds(timestamp)) {
-    throw invalid(`to.timestamp is ${Number(timestamp)}, which looks like seconds`, TIME_HINT);
   }
 }
 
@@ -239,6 +248,18 @@ export function checkReadOptions<V>(options: ReadOptions<V>): void {
       });
     }
   }
+}
+
+/**
+ * Refuses a `key` without a value, which would select the records of all keys. A caller that also
+ * names a prefix passes optional filters on, so it expects empty ones.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function refuseMissingKey(options: Pick<ReadOptions, "key"> | undefined): void {
+  const given: object = Object(options);
+  if (!("key" in given) || (given.key ?? null) !== null) return;
+  if ("keyPrefix" in given || "prefix" in given) return;
+  throw invalid(`key is ${kindOf(given.key)}`, 'to read the records of all keys, leave "key" out');
 }
 
 /** The filter that the options `key` and `keyPrefix` describe. */
@@ -301,6 +322,9 @@ function count(name: string, value: number): void {
 }
 
 function checkTime(name: string, time: number | Date): void {
+  if (looksLikeSeconds(time)) {
+    throw invalid(`${name} is ${Number(time)}, which looks like seconds`, TIME_HINT);
+  }
   if (Number.isSafeInteger(Number(time)) && Number(time) >= 0) return;
   throw invalid(`${name} is ${shownOption(time)}`, TIME_HINT);
 }

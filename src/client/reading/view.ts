@@ -27,6 +27,7 @@ import {
   CONSISTENCIES,
   type From,
   READ_OPTIONS,
+  refuseMissingKey,
   type TailOptions,
   timeOf,
 } from "./read-options.ts";
@@ -224,6 +225,7 @@ export class KeyValueView<V> implements View<V> {
     ended: AbortSignal,
   ): AsyncGenerator<[key: string, value: V, offset: number], void, void> {
     this.#context.mistakes?.checkOptions("entries()", given, SCAN_OPTIONS);
+    refuseMissingKey(given);
     const { prefix = this.#prefix, ...options } = given ?? {};
 
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
@@ -272,6 +274,7 @@ export class KeyValueView<V> implements View<V> {
 
   async *#watch(given: WatchOptions, ended: AbortSignal): AsyncGenerator<KeyChange<V>, void, void> {
     this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
+    refuseMissingKey(given);
     const { prefix = this.#prefix, from, ...options } = given ?? {};
 
     const start = from ?? this.#position;

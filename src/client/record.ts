@@ -5,6 +5,7 @@ import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/
 import { classOf, isBytes, isDate, isPromise, messageOf } from "../common/realms.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { frameBatch } from "../wire/records/frame-records.ts";
+import { fieldsText, lostFields } from "../wire/records/place-fields.ts";
 import {
   type BatchRecord,
   encodeRecordBatch,
@@ -14,7 +15,6 @@ import {
   withRunAt,
 } from "../wire/records/record-batch.ts";
 import { kindOf } from "./producer/append-arguments.ts";
-import type { UsageWarnings, Names } from "./usage-warnings.ts";
 
 /** A record of the log. */
 export interface LogRecord<V = Uint8Array> {
@@ -61,32 +61,6 @@ export interface AppendInput<V = string | Uint8Array> {
 /** A record to append, or only its value if that is a string or bytes. */
 export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string | Uint8Array));
 
-/**
- * The fields that a record to append may have without causing an "unknown field" warning.
- * `createTime` is missing here on purpose, so that an invalid value causes that warning. A valid
- * `createTime` is accepted by a separate check.
- */
-const INPUT_FIELDS: Names<Omit<AppendInput, "createTime">> = {
-  key: true,
-  value: true,
-  headers: "opaque",
-};
-
-/**
- * The fields of a record that was read, or of a job. Appending one causes no warning: the copy gets
- * its own position in the log, so nothing is lost with the extra fields.
- */
-const READ_FIELDS: Names<Omit<LogRecord, "createTime"> & { readonly attempt: number }> = {
-  ...INPUT_FIELDS,
-  headers: "opaque",
-  offset: true,
-  term: true,
-  index: true,
-  timestamp: true,
-  producer: "opaque",
-  attempt: true,
-};
-
 const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
 
 /**
@@ -97,7 +71,6 @@ const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
 export function encodeInputs<V>(
   inputs: readonly Appendable<V>[],
   codec: Codec<V>,
-  mistakes?: UsageWarnings,
   runAtMs?: number,
 ): Uint8Array {
   if (!Array.isArray(inputs)) {
@@ -114,7 +87,7 @@ export function encodeInputs<V>(
   const records: BatchRecord[] = [];
   try {
     for (const input of inputs) {
-      const record = withRunAt(toBatchRecord(input, codec, mistakes), runAtMs);
+      const record = withRunAt(toBatchRecord(input, codec), runAtMs);
       records.push(
         copies ? { ...record, value: record.value && Buffer.from(record.value) } : record,
       );
@@ -151,18 +124,8 @@ function batchTooLarge(bytes: number): LogError {
 
 const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";
 
-/**
- * Fields that are refused, because they are misspelled or belong to the options. Other unknown
- * fields only cause a warning.
- */
-const MISPLACED = /^(keys?|headers?|sequence|expect|ifOffset)$/i;
-
 /** Encodes one record. @throws LogError INVALID_ARGUMENT if it cannot be stored as given */
-export function toBatchRecord<V>(
-  input: Appendable<V>,
-  codec: Codec<V>,
-  mistakes?: UsageWarnings,
-): BatchRecord {
+export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRecord {
   if (typeof input === "string" || isBytes(input)) {
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
   }
@@ -178,24 +141,15 @@ export function toBatchRecord<V>(
   const hasValidTime = createTime === undefined || isCreateTime(createTime);
   if (value === undefined) throw noValue(input);
 
-  let hasOthers = false;
+  let others: string[] | undefined;
   for (const name in input) {
     if (name === "value" || name === "key" || name === "headers") continue;
     if (name === "createTime" && hasValidTime) continue;
-    if (MISPLACED.test(name)) {
-      throw invalid(`a record has no "${name}"`, `${RECORD_HINT}; options are the second argument`);
-    }
-    hasOthers = true;
+    const field = input[name as keyof typeof input] ?? null;
+    if (field !== null && typeof field !== "function") (others ??= []).push(name);
   }
-
-  if (typeof (input as { readonly log?: unknown }).log === "string") {
-    throw invalid('a record has no "log"', `${RECORD_HINT}; client.log(name) chooses the log`);
-  }
-  if (hasOthers) {
-    const known = "offset" in input && "term" in input ? READ_FIELDS : INPUT_FIELDS;
-    const hasTime = hasValidTime && "createTime" in input;
-    mistakes?.checkFields(input, hasTime ? { ...known, createTime: true } : known);
-  }
+  const lost = others && lostFields(others, key !== undefined, Reflect.get(input, "type"));
+  if (lost !== undefined && lost.length > 0) throw wouldLose(lost);
 
   return {
     key: key === undefined || key === null ? undefined : bytesOf(key, "the key"),
@@ -203,6 +157,16 @@ export function toBatchRecord<V>(
     headers: wireHeaders(headers),
     createTime: hasValidTime ? createTime : undefined,
   };
+}
+
+function wouldLose(names: readonly string[]): LogError {
+  const has = (words: RegExp) => names.some((name) => words.test(name));
+  let advice = "to store a whole object, append { value: object } with codecs.json()";
+  if (has(/^(sequence|expect|ifOffset|delayMs|runAt)$/i))
+    advice = "options are the second argument";
+  else if (has(/^createTime$/)) advice = "a createTime is whole milliseconds since 1970";
+  else if (has(/^log$/)) advice = "client.log(name) chooses the log";
+  return invalid(`a record has no ${fieldsText(names)}`, `${RECORD_HINT}; ${advice}`);
 }
 
 function noValue(input: object): LogError {

@@ -106,28 +106,6 @@ export class UsageWarnings {
     if (alternatives.has(names)) this.#reportSurplus(call, given, names, path);
   }
 
-  /** Reports the fields of a record that are not stored. */
-  checkFields(record: object, names: AnyNames): void {
-    const fields = this.#newNames("a record", record as Record<string, unknown>, names, "");
-    if (fields.length === 0) return;
-
-    const meant = nearestOf(fields, names);
-    const verb = fields.length === 1 ? "is" : "are";
-    const delay = fields.find((field) => field === "delayMs" || field === "runAt");
-    this.#emit(
-      "a record",
-      `has only key, value and headers, so ${quoted(fields)} ${verb} not stored. ` +
-        (meant === undefined ? "" : `Did you mean "${meant}"? `) +
-        (delay === undefined
-          ? ""
-          : `Queues run this job at once; to delay it, write append(record, { ${delay} }). `) +
-        (fields.includes("createTime")
-          ? "A createTime is stored if it is whole milliseconds. "
-          : "") +
-        "To store a whole object, append { value: object } with codecs.json().",
-    );
-  }
-
   /**
    * Wraps `api` so that its methods check their arguments first.
    * @param prefix what precedes a method's name in warnings, such as `admin.`

@@ -370,8 +370,8 @@ class AppendRun {
 
   #printSummary(result: ImportResult): void {
     const { skipped, unacknowledged, beyondInput } = result;
-    const ignoredFields = this.#json instanceof JsonRecords ? this.#json.ignoredFields : [];
-    const warnings = [importWarning(result, this.#args) ?? [], this.#json?.warning ?? []].flat();
+    const ofKeys = this.#json instanceof JsonObjects ? this.#json.warning : undefined;
+    const warnings = [importWarning(result, this.#args) ?? [], ofKeys ?? []].flat();
     warnings.push(...this.#notes.warnings);
 
     if (this.#asJson) {
@@ -380,7 +380,6 @@ class AppendRun {
         skipped: skipped || undefined,
         unacknowledged,
         beyondInput: beyondInput || undefined,
-        ignoredFields: ignoredFields.length === 0 ? undefined : ignoredFields,
         warning: warnings.join("; ") || undefined,
       });
       // If acknowledgements go to stdout, the summary goes to stderr so that it is not taken for

@@ -344,8 +344,6 @@ async function resultsIn(stdout: Buffer, args: Arguments): Promise<readonly Appe
       throw new Error(`the command has printed more than ${MAX_BATCH_RECORDS} results`);
     }
   }
-  // Nobody may read a warning of a worker, so a result that would lose fields fails its job.
-  if (json?.warning !== undefined) throw new Error(`the results are refused: ${json.warning}`);
   return results;
 }
 

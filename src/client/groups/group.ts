@@ -36,7 +36,7 @@ import {
 } from "./active-period.ts";
 import type { AlsoAccepted } from "../also-accepted.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
-import type { UsageWarnings, Names } from "../usage-warnings.ts";
+import type { Names } from "../usage-warnings.ts";
 import {
   type Appendable,
   type AppendInput,
@@ -374,13 +374,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { clock, mistakes } = this.#context;
     const runAtMs = runAtIn(options, clock);
     mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
-    const batch = encodeResults(
-      inputs,
-      codec ?? plainOr(this.#options.codec),
-      records,
-      mistakes,
-      runAtMs,
-    );
+    const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records, runAtMs);
     const expect = conditionIn("group.append()", options, inputs, mistakes);
 
     const turn = this.#turn;
@@ -692,12 +686,11 @@ function encodeResults<W>(
   inputs: readonly Appendable<W>[],
   codec: Codec<W>,
   records: Processed,
-  mistakes: UsageWarnings | undefined,
   runAtMs: number | undefined,
 ): Uint8Array | undefined {
   if (Array.isArray(inputs) && inputs.length === 0) return undefined;
   try {
-    return encodeInputs(inputs, codec, mistakes, runAtMs);
+    return encodeInputs(inputs, codec, runAtMs);
   } catch (thrown) {
     const error = LogError.from(thrown);
     const isTooMuch = reasonOf(thrown) === "batchTooLarge" || inputs?.length > MAX_BATCH_RECORDS;

@@ -282,7 +282,7 @@ export class LogProducer<V> implements Producer<V> {
     const { clock, mistakes } = this.#context;
     const runAtMs = runAtIn(options, clock);
     mistakes?.checkOptions(this.#call, options, APPEND_OPTIONS);
-    const payload = encodeInputs(inputs, this.#codec, mistakes, runAtMs);
+    const payload = encodeInputs(inputs, this.#codec, runAtMs);
     const recordCount = inputs.length;
 
     checkCallOptions(options);

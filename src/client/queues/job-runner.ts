@@ -112,7 +112,7 @@ export class JobRunner<V> {
     if (returned.length === 0) return NO_RESULTS;
 
     try {
-      return encodeInputs(returned, this.#resultCodec, this.#context.mistakes);
+      return encodeInputs(returned, this.#resultCodec);
     } catch (cause) {
       const error = LogError.from(cause);
       throw copyError(error, { message: `the results cannot be stored: ${error.message}`, cause });

@@ -54,8 +54,6 @@ interface Written {
   /** The number of those records that an earlier request had already appended. */
   readonly duplicates?: number;
   readonly warning?: string;
-  /** The JSON fields in the lines that are not part of a record. */
-  readonly ignoredFields?: readonly string[];
   readonly firstOffset?: number;
   readonly lastOffset?: number;
 }
@@ -147,19 +145,14 @@ export class Upload {
   }
 
   get written(): Written {
-    const ignoredFields = this.#json instanceof JsonRecords ? this.#json.ignoredFields : [];
-    const ofFields = this.#json?.warning;
+    const ofFields = this.#json instanceof JsonObjects ? this.#json.warning : undefined;
     // The warnings describe stored records. If there are none, they would only distract from the
     // error.
     if (this.#written.records === 0) return this.#written;
 
     const warnings = [this.#written.warning, ofFields, this.#marks.warning, ...this.#warnings];
     const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
-    return {
-      ...this.#written,
-      ...(warning !== "" && { warning }),
-      ...(ignoredFields.length > 0 && { ignoredFields }),
-    };
+    return { ...this.#written, ...(warning !== "" && { warning }) };
   }
 
   /** Opens the named producer, if there is one, to skip the lines that it has appended before. */

@@ -3,6 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { isCreateTime } from "./create-time.ts";
 import { isDeeperThan, MAX_JSON_DEPTH, type Member, membersOf } from "./json-members.ts";
+import { fieldsText, lostFields } from "./place-fields.ts";
 import { hasLoneSurrogate } from "./record-batch.ts";
 import type { RecordInput } from "./record-lines.ts";
 import { beginsLikeGzip } from "./input-encoding.ts";
@@ -13,20 +14,13 @@ const TIME_HINT = '"createTime" is stored if it is whole milliseconds since 1970
 const ONE_PER_LINE =
   "each line is one record: `jq -c .` joins the lines, `jq -c '.[]'` splits a list";
 
-/** The fields in which Balsa prints a record's position. An appended copy gets a new position. */
-const PLACE = ["offset", "term", "index"];
-const PRINTED: ReadonlySet<string> = new Set([...PLACE, "timestamp", "producer", "location"]);
-
-/** How many ignored fields a warning names, and how many characters of a name. */
-const MAX_NAMED_FIELDS = 20;
+/** An error shows this many characters of a name. */
 const MAX_NAME_LENGTH = 64;
 /** The size of an empty header when it is encoded. */
 const LEAST_HEADER_BYTES = 6;
 
-/** Reads lines of JSON as records, and notes the fields that it does not store. */
+/** Reads lines of JSON as records. */
 export class JsonRecords {
-  readonly #ignored = new Set<string>();
-  #ignoresMore = false;
   /** The position in the input, for error messages. An example is `line 3`. */
   #place = "";
   readonly #orWhole: string;
@@ -35,22 +29,6 @@ export class JsonRecords {
   constructor(objectsOption?: string) {
     this.#orWhole =
       objectsOption === undefined ? "" : `${objectsOption} stores each object whole; otherwise, `;
-  }
-
-  /** The first names of the fields that were not stored. */
-  get ignoredFields(): readonly string[] {
-    return [...this.#ignored];
-  }
-
-  /** Names the fields that were not stored, if there are any. */
-  get warning(): string | undefined {
-    if (this.#ignored.size === 0) return undefined;
-    const names = this.ignoredFields.map((name) => JSON.stringify(name)).join(", ");
-    return (
-      `ignored ${names}${this.#ignoresMore ? " and more" : ""}: a record has only "key", ` +
-      `"value" and "headers"; ${this.#orWhole}to keep other fields, put them into an object ` +
-      `as the value${this.#ignored.has("createTime") ? `; ${TIME_HINT}` : ""}`
-    );
   }
 
   /**
@@ -67,9 +45,9 @@ export class JsonRecords {
     this.#checkObject(text);
 
     const fields = new Map<string, string>();
-    const others = new Set<string>();
+    const others = new Map<string, string>();
     for (const { name, source } of membersOf(text)) {
-      if (!isStored(name, source)) others.add(name);
+      if (!isStored(name, source)) others.set(name, source);
       else if (fields.has(name)) throw this.#refusal(`has "${name}" twice`, "keep one of them");
       else fields.set(name, source);
     }
@@ -90,8 +68,9 @@ export class JsonRecords {
       headers: this.#headers(fields.get("headers") ?? "null"),
     };
 
-    const isPrinted = PLACE.every((name) => others.has(name));
-    for (const name of others) if (!(isPrinted && PRINTED.has(name))) this.#ignore(name);
+    const type: unknown = JSON.parse(others.get("type") ?? "null");
+    const lost = lostFields([...others.keys()], fields.has("key"), type);
+    if (lost.length > 0) throw this.#wouldLose(lost);
 
     const time = fields.get("createTime");
     return time === undefined ? record : { ...record, createTime: Number(time) };
@@ -159,7 +138,7 @@ export class JsonRecords {
     if (base64 === undefined) return undefined;
     if (!isWholeBase64(base64)) throw this.#refusal(`has a ${field} whose "base64" is not base64`);
     for (const member of membersOf(source)) {
-      if (!isBase64(member)) this.#ignore(`${field}.${member.name}`);
+      if (!isBase64(member)) throw this.#wouldLose([`${field}.${member.name}`]);
     }
     return Buffer.from(base64, "base64");
   }
@@ -199,10 +178,13 @@ export class JsonRecords {
     return text;
   }
 
-  #ignore(name: string): void {
-    const short = shortened(name);
-    if (this.#ignored.size < MAX_NAMED_FIELDS) this.#ignored.add(short);
-    else this.#ignoresMore ||= !this.#ignored.has(short);
+  #wouldLose(names: readonly string[]): LogError {
+    return this.#refusal(
+      `has ${fieldsText(names)}, which a record cannot store`,
+      names.includes("createTime")
+        ? TIME_HINT
+        : `${this.#orWhole}give only "key", "value" and "headers", with an object as the value`,
+    );
   }
 
   #refusal(fault: string, hint = EXAMPLE): LogError {

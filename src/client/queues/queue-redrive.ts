@@ -18,7 +18,6 @@ import {
   CALL_OPTIONS,
   callCluster,
   type CallOptions,
-  checkCallOptions,
   type ClientContext,
   openScope,
   withOutcome,
@@ -266,9 +265,6 @@ export class Redrive {
     } finally {
       await batches.return();
     }
-
-    // An aborted tail ends without an error, so this check throws the error of the abort.
-    checkCallOptions(this.#call);
   }
 
   #isFirstLetter({ headers, key, value }: LogRecord): boolean {

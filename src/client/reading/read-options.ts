@@ -77,7 +77,10 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
   readonly session?: boolean | undefined;
   /** The size limit of a message in bytes. Up to 16 messages are read ahead. Default 512 KiB. */
   readonly maxBytes?: number | undefined;
-  /** Stops the tail. The loop receives no more records, and ends without an error. */
+  /**
+   * Stops the tail. The loop receives no more records. It ends without an error, unless it has not
+   * reached its `to`: it then fails with `ABORTED`, or with `TIMEOUT` if the signal is a timeout.
+   */
   readonly signal?: AbortSignal | undefined;
   /** The loop ends with `TIMEOUT` after this time. By default, there is no limit. */
   readonly timeoutMs?: number | undefined;

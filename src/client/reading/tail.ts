@@ -239,12 +239,12 @@ export class TailIterator<V> implements Tail<V> {
 
   /**
    * Rethrows the error, unless the program stopped the loop. A timeout or a closed client is an
-   * error.
+   * error. So is a signal before `to`, because the program would take a part for the whole.
    */
   #throwUnlessStopped(thrown: unknown, ended: AbortSignal): void {
-    if (ended.aborted || this.#closing.signal.aborted || this.#options.signal?.aborted === true) {
-      return;
-    }
+    const { signal, to } = this.#options;
+    if (ended.aborted || this.#closing.signal.aborted) return;
+    if (signal?.aborted === true && (to === undefined || this.#done)) return;
     throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
   }
 

@@ -263,8 +263,6 @@ export class KeyValueView<V> implements View<V> {
       for await (const { key, value, offset } of tail) {
         if (typeof key === "string" && value !== null) yield [key, value, offset];
       }
-      // A stopped tail ends without an error, but the list of entries would be incomplete.
-      if (stop.error !== undefined) throw stop.error;
     } catch (thrown) {
       // Move the position back, so that a watch does not skip changes that the scan never showed.
       if (this.#position === highWatermark) this.#position = before ?? logStartOffset;
@@ -300,6 +298,7 @@ export class KeyValueView<V> implements View<V> {
         }
       }
     } catch (thrown) {
+      if (ended.aborted || this.#closing.signal.aborted) return;
       if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
       throw errorAbout(this.#context.binding.name, copyError(thrown, { hint: LIST_AGAIN }));
     }

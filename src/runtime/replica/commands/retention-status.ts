@@ -58,10 +58,11 @@ export function retentionStatusOf(
     if (segment.nextOffset <= (survey.unprocessed?.offset ?? Number.POSITIVE_INFINITY)) {
       return status;
     }
+    const hasJobs = segment.nextOffset > (survey.unprocessed?.jobsFrom ?? Number.POSITIVE_INFINITY);
     return {
       ...status,
       unprocessedBytes: input.recordBytes(segment) ?? segment.bytes,
-      ...(input.settings.retentionKeepUnprocessed && { goesAtWallMs: undefined }),
+      ...((input.settings.retentionKeepUnprocessed || hasJobs) && { goesAtWallMs: undefined }),
     };
   });
 }

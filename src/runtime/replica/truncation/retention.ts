@@ -193,8 +193,8 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 /**
  * Returns how many of the segments that exceed the size or age limit may be deleted now. With
  * `retention.keep.unprocessed`, a segment is kept if a queue or group has not processed all its
- * records. Without that setting, such a segment is kept only if it is not too old, and the log's
- * records alone (not counting other entries) fit into `retention.bytes`.
+ * records. Without that setting, such a segment is kept only if the log's records alone (not
+ * counting other entries) fit into `retention.bytes`, and if it is not too old or has a job to run.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;
@@ -203,14 +203,15 @@ function countReleased(input: RetentionInput, beyond: RetentionDecision["expired
   const processed = beyond.filter(({ segment }) => segment.nextOffset <= unprocessed.offset).length;
   const { retentionBytes, retentionKeepUnprocessed } = input.settings;
   if (retentionKeepUnprocessed || processed === beyond.length) return processed;
-  if (retentionBytes === undefined) return beyond.length;
 
   // A segment whose record bytes are not measured yet counts as empty.
   const records = retained(input).map((one) => ({ ...one, bytes: input.recordBytes(one) ?? 0 }));
-  const going = Math.max(processed, countOverLimit(records, retentionBytes));
-  const stays = beyond.findIndex(
-    ({ segment }, at) => expiry(input, segment, at < going) === undefined,
-  );
+  const overLimit = retentionBytes === undefined ? 0 : countOverLimit(records, retentionBytes);
+  const { jobsFrom = Number.POSITIVE_INFINITY } = unprocessed;
+  const stays = beyond.findIndex(({ segment }, at) => {
+    const why = expiry(input, segment, at < Math.max(processed, overLimit));
+    return why === undefined || (why === "retention.ms" && segment.nextOffset > jobsFrom);
+  });
   return stays < 0 ? beyond.length : stays;
 }
 

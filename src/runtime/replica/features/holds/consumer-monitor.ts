@@ -51,7 +51,7 @@ export class ConsumerMonitor {
     const { holds, logStartOffset: start } = this.#context.state;
     const { complete = this.#areOthersReplayed(), logs = [] } = holds.consumerLogs ?? {};
     if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log))) {
-      return { offset: start, by: "unknown" };
+      return { offset: start, by: "unknown", jobsFrom: start };
     }
 
     const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
@@ -66,7 +66,8 @@ export class ConsumerMonitor {
     }
 
     const slowest = consumers.reduce((slow, next) => (next.offset < slow.offset ? next : slow));
-    return { offset: Math.max(start, slowest.offset), by: slowest };
+    const jobsFrom = Math.min(...consumers.flatMap((one) => one.jobsFrom?.() ?? []));
+    return { offset: Math.max(start, slowest.offset), by: slowest, jobsFrom };
   }
 
   /**

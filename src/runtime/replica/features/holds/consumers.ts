@@ -9,6 +9,8 @@ export interface Consumer {
   readonly log: LogRef;
   /** The offset of the oldest record that the consumer has not processed. */
   readonly offset: number;
+  /** Returns the offset of a queue's oldest job that is still to run. */
+  readonly jobsFrom?: () => number;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;
   /** True for a group whose member may only inspect the log. */
@@ -25,6 +27,8 @@ export interface Unprocessed {
   readonly offset: number;
   /** The slowest consumer, or `unknown` if this node may not know all consumers yet. */
   readonly by: Consumer | "no consumer" | "only observers" | "unknown";
+  /** The offset of the oldest job that is still to run. `retention.ms` always waits for it. */
+  readonly jobsFrom?: number;
 }
 
 /**

@@ -100,7 +100,8 @@ export class StoredConsumers implements SiblingLog {
       const { definition } = queue;
       if ((definition.source ?? log.id) !== source) continue;
       const name = () => new QueueTexts(context, definition.hash).decrypt(definition.name);
-      found.push({ kind: "queue", log, offset: oldestJob(queue, start), name });
+      const jobsFrom = () => oldestJobToRun(queue, start);
+      found.push({ kind: "queue", log, offset: oldestJob(queue, start), jobsFrom, name });
     }
 
     for (const cursor of state.cursors.all()) {
@@ -312,6 +313,18 @@ export function needsHold(group: Cursor | undefined, offset: number): boolean {
 function oldestJob({ jobs, next }: Queue, start: number): number {
   const [oldest] = jobs.values(start);
   return oldest?.offset ?? next;
+}
+
+/**
+ * One job that has used up its attempts must not keep all later records for ever. Nor must a queue
+ * that the log has already left behind, as one that was abandoned under an earlier release.
+ */
+function oldestJobToRun({ definition, jobs, next }: Queue, start: number): number {
+  if (next < start) return Number.POSITIVE_INFINITY;
+  for (const { offset, step } of jobs.values(start)) {
+    if (step !== "park" || definition.byKey) return offset;
+  }
+  return next;
 }
 
 function unconfirmed(): LogError {

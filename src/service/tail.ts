@@ -7,8 +7,8 @@ import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { accept, type ServerStream } from "../wire/call-network.ts";
 import type { TailRequest, TailResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { bytesForRecords } from "../wire/read-from.ts";
-import { recordBytesIn } from "../wire/records/frame-records.ts";
+import { bytesForRecords, overtaken } from "../wire/read-from.ts";
+import { iterateFrames, recordBytesIn } from "../wire/records/frame-records.ts";
 import type { ServiceContext } from "./context.ts";
 import type { KeySubscription } from "./key-dispatcher.ts";
 import { KeyHistoryTail, KeySelection } from "./keys.ts";
@@ -101,6 +101,7 @@ export async function* tailMessages(
   const { highWatermark } = ends;
   const first = firstMessage(replica, request, ends);
   let position = first.message.nextOffset as Offset;
+  using whole = WholeRead.of(replica.reader, request, highWatermark);
   yield first;
 
   const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);
@@ -110,7 +111,7 @@ export async function* tailMessages(
   const reader = context.calls.reader(signal, position);
   // A reader of the newest records goes on past its end if a key has a newer record there.
   const end = (request.newestOnly === true ? undefined : request.toOffset) || Infinity;
-  const search = searcher(replica.reader, selection, end, signal);
+  const search = searcher(replica.reader, selection, whole, end, signal);
   const read: typeof search =
     history === undefined
       ? search
@@ -120,6 +121,7 @@ export async function* tailMessages(
   try {
     for (;;) {
       reader.nextOffset = position;
+      whole?.reached(position);
       // The reader ends the call. It would take an end from this side for a fault.
       if (position >= end) await within(signal, deferred<never>().promise);
       if (selection !== undefined && position >= highWatermark) {
@@ -179,10 +181,50 @@ export async function* tailMessages(
   }
 }
 
+/** Keeps a read up to an end from missing a record that the log had when the read began. */
+class WholeRead {
+  readonly #end: number;
+  readonly #asOf: number;
+  readonly #release: () => void;
+
+  static of(reader: ReadApi, request: TailRequest, highWatermark: number): WholeRead | undefined {
+    if (request.asOf === undefined) return undefined;
+    const asOf = request.asOf || highWatermark;
+    const end = request.toOffset || asOf;
+    return new WholeRead(reader, end, Math.max(asOf, end));
+  }
+
+  private constructor(reader: ReadApi, end: number, asOf: number) {
+    this.#end = end;
+    this.#asOf = asOf;
+    this.#release = reader.delayCompaction(asOf);
+  }
+
+  reached(position: number): void {
+    if (position >= this.#end) this.#release();
+  }
+
+  /** @throws LogError OFFSET_TRIMMED if the answer has a gap that a later compaction may have made */
+  check(answer: ReadAnswer, from: number): void {
+    if ((answer.compactedTo ?? 0) <= this.#asOf) return;
+    let position = from;
+    for (const { header } of iterateFrames(frameBytes(answer))) {
+      if (header.baseOffset > position) break;
+      position = Math.max(position, header.baseOffset + header.recordCount);
+    }
+    if (position < Math.min(this.#end, answer.nextOffset ?? position)) throw overtaken(from);
+  }
+
+  [Symbol.dispose](): void {
+    this.#release();
+  }
+}
+
 /** Returns the function that reads for a tail. It reads about as much as is left before `end`. */
 function searcher(
   reader: ReadApi,
   selection: KeySelection | undefined,
+  whole: WholeRead | undefined,
   end: number,
   signal: AbortSignal,
 ): (at: Offset, maxBytes: number) => Promise<ReadAnswer> {
@@ -191,6 +233,7 @@ function searcher(
     const from = selection?.skip(at) ?? at;
     const bytes = Math.min(maxBytes, bytesForRecords(Math.max(1, end - from), recordBytes));
     const found = await reader.read(from, bytes, "local", { signal });
+    whole?.check(found, from);
     const [frames = NO_FRAMES] = found.run.chunks;
     if (end < Infinity) recordBytes = recordBytesIn(frames) ?? recordBytes;
     return selection === undefined ? found : selection.select(found, signal);

@@ -27,6 +27,20 @@ export function lostBeginning(logStartOffset: number, wayOut: string): LogError 
 }
 
 /**
+ * Returns the error for a read up to an end that a compaction has passed. A key that was written
+ * again after that end may have lost its record before it.
+ */
+export function overtaken(offset: number): LogError {
+  return new LogError(
+    "OFFSET_TRIMMED",
+    "a compaction has overtaken the read, so keys may be missing",
+    {
+      hint: `a new read from offset ${offset} to the end has their newer records`,
+    },
+  );
+}
+
+/**
  * Sends one request that searches backward from the offset `before` for a key's newest `count`
  * records. A request may cover only a part of the log, so a search may need several steps.
  */

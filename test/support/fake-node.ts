@@ -311,6 +311,10 @@ export class FakeNode implements NodeApi, LogApi {
   periodIndex = LogIndex(0);
   isLinkSaturated = false;
 
+  delayCompaction(): () => void {
+    return () => undefined;
+  }
+
   async offsetAtTime(timestamp: number): Promise<Offset> {
     const committed = this.frames.slice(0, this.committed);
     const found = committed.find(

@@ -4,7 +4,7 @@ import type {
   ReadResponse,
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
-import { bytesForRecords } from "../../wire/read-from.ts";
+import { bytesForRecords, overtaken } from "../../wire/read-from.ts";
 import { iterateFrames, recordBytesIn } from "../../wire/records/frame-records.ts";
 import {
   callCluster,
@@ -18,7 +18,7 @@ import type { StreamedCalls } from "./streamed-calls.ts";
 
 /** The wire has 32 bits for a count. No answer has this many records. */
 const MAX_RECORDS = 2 ** 31;
-/** How often compactions may move the end of a read. A slow read would otherwise never end. */
+/** A read fails if compactions move its end more often. A slow read would otherwise never end. */
 const MAX_MOVES = 4;
 
 export type Ends = Pick<ReadResponse, "logStartOffset" | "highWatermark">;
@@ -91,10 +91,9 @@ export class ReadRequests {
       // The first answer fixes the end, so that a read does not chase a fast producer.
       end = Math.min(end, answer.highWatermark);
       // A compaction past the end may have removed unread records of keys that have newer ones.
-      if (answer.compactedTo > end && moves < MAX_MOVES) {
-        end = answer.compactedTo;
-        moves++;
-      }
+      if (answer.compactedTo <= end || records.length === count) continue;
+      if (moves++ === MAX_MOVES) throw overtaken(from);
+      end = answer.compactedTo;
     }
     return records;
   }

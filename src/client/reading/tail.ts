@@ -151,6 +151,8 @@ export class TailIterator<V> implements Tail<V> {
   /** From this entry on, timestamps never decrease. An older node does not say where that is. */
   #periodIndex = Infinity;
   #highWatermark = 0;
+  /** The end of the log that the tail has first heard of. */
+  #asOf: number | undefined;
   #skipped = 0;
   /** True once a node has served the position. Records trimmed after that count as missed. */
   #begun = false;
@@ -507,7 +509,9 @@ export class TailIterator<V> implements Tail<V> {
     skipTrimmed: boolean,
     signal: AbortSignal,
   ): AsyncGenerator<TailResponse, void, void> {
-    const { maxBytes = DEFAULT_MAX_BYTES, newestOnly } = this.#options;
+    const { maxBytes = DEFAULT_MAX_BYTES, newestOnly, onTrimmed, to } = this.#options;
+    const hasEnd = this.#end !== undefined || to === "end";
+    const needsAll = hasEnd && newestOnly !== true && onTrimmed !== "skip-to-start";
     const request: TailRequest = {
       fromOffset,
       consistency: this.#consistency,
@@ -519,6 +523,7 @@ export class TailIterator<V> implements Tail<V> {
       keyPrefix: this.#keys?.prefix,
       newestOnly,
       toOffset: this.#end,
+      asOf: needsAll ? (this.#asOf ?? 0) : undefined,
       skipTrimmed: skipTrimmed || undefined,
     };
 
@@ -640,6 +645,7 @@ export class TailIterator<V> implements Tail<V> {
   }
 
   #heard(highWatermark: number): void {
+    this.#asOf ??= highWatermark;
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
     recordLogEnd(this.#context, highWatermark);
   }

@@ -101,6 +101,7 @@ function createContext(
     remote,
     state,
     replay: { isOver: false },
+    wholeReads: new Set<{ readonly asOf: number }>(),
     progress,
     unrepaired: new UnrepairedCorruption({
       ...node,

@@ -33,6 +33,8 @@ export interface ReplicaContext extends LogContext {
   readonly remote: RemoteLog;
   readonly state: LogState;
   readonly replay: Replay;
+  /** The running reads that could miss a key if a compaction passed their `asOf`. */
+  readonly wholeReads: Set<{ readonly asOf: number }>;
   readonly unrepaired: UnrepairedCorruption;
   readonly progress: EntryProgress;
 }

@@ -203,7 +203,8 @@ class HttpRead {
   async *#pages(start: ReadStart, signal: AbortSignal): Pages {
     const { first, from, highWatermark } = start;
     const { from: wanted, key } = this.#query;
-    const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key };
+    const asOf = this.#follows ? undefined : highWatermark;
+    const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key, asOf };
     for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
       if (wanted === "start" && from > 0 && message.keyIndexed === true) {
         throw lostBeginning(from, `from=${from}`);

@@ -799,6 +799,12 @@ export interface TailRequest {
    * next_offset of its first message. A later trim still ends the call. An older node ignores this.
    */
   readonly skipTrimmed?: boolean | undefined;
+  /**
+   * Set by a reader that needs all records which the log had when it ended at this offset; 0 means
+   * now. The reader ends at to_offset, or else at this offset. Compactions wait for it for some
+   * minutes. If one may have removed such a record, the call fails with OFFSET_TRIMMED.
+   */
+  readonly asOf?: number | undefined;
 }
 
 export interface TailResponse {

@@ -80,6 +80,12 @@ export class LogReader {
     return () => this.#trimListeners.delete(listener);
   }
 
+  delayCompaction(asOf: number): () => void {
+    const read = { asOf };
+    this.#context.wholeReads.add(read);
+    return () => this.#context.wholeReads.delete(read);
+  }
+
   get highWatermark(): Offset {
     return this.#context.state.highWatermark;
   }

@@ -57,6 +57,8 @@ export interface ReadApi {
   entry(index: LogIndex): Promise<StoredEntry>;
   /** Resolves once the high watermark is above `offset`. Rejects when aborted or closing. */
   waitBeyond(offset: Offset, options?: WaitOptions): Promise<void>;
+  /** Makes ordinary compactions past `asOf` wait for a while, until the result is called. */
+  delayCompaction(asOf: number): () => void;
   /** While this is set, a follower asks to hear of commits at once, as for a waiting reader. */
   setAwaitsCommit(awaits: boolean): void;
   /**

@@ -18,6 +18,8 @@ import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "../../truncation/retention.ts";
 const MORE_ROOM = 1.1;
 /** A compaction without a deadline lets others go first for this long, so it does not starve. */
 const DUE_AFTER_MS = 600_000;
+/** A compaction waits this long for the reads that it would pass. A purge does not wait. */
+const READS_WAIT_MS = 600_000;
 
 /** A compaction that the newest snapshot orders. */
 interface DueCompaction {
@@ -60,6 +62,7 @@ export class Compactor {
    */
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   #isRewriting = false;
+  #waitsSinceMs: number | undefined;
 
   constructor(
     context: ReplicaContext,
@@ -155,6 +158,8 @@ export class Compactor {
       return this.#traceFinished(order, skipped, compacted.counters);
     }
 
+    if (order.isPurge !== true && this.#waitsForReads(last.nextOffset)) return;
+
     // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
     // caught up.
     if (!this.#compactedKeys.covers(last.nextOffset)) return;
@@ -194,6 +199,13 @@ export class Compactor {
     }
   }
 
+  #waitsForReads(upTo: number): boolean {
+    const { clock, wholeReads } = this.#context;
+    if (![...wholeReads].some(({ asOf }) => asOf < upTo)) return false;
+    this.#waitsSinceMs ??= clock.nowMs();
+    return clock.nowMs() < this.#waitsSinceMs + READS_WAIT_MS;
+  }
+
   /** A purge has a deadline: the leader orders it when half of the log's maximum lag is left. */
   #jobOf({ isPurge }: CompactionRequest, segments: readonly SegmentStatus[]): CleaningJob {
     const { clock, compacted, directory, state } = this.#context;
@@ -207,6 +219,7 @@ export class Compactor {
   #noteOutcome({ index, rules }: CompactionRequest, outcome: CompactionOutcome): void {
     this.#maxWaitingSegments = MAX_HELD_BACK_SEGMENTS;
     this.#tooLarge = undefined;
+    this.#waitsSinceMs = undefined;
     if (outcome.kind === "skipped") {
       const ratio = rules.minCleanableDirtyRatio;
       this.#skipped = { upTo: index, ratio, dirtyRatio: outcome.dirtyRatio };

@@ -102,6 +102,7 @@ export class UsageWarnings {
     // The program may pass a record, an entry or an acknowledgement in place of `{ offset }`.
     const isPlace = hasUnknown && "offset" in names && ("term" in given || "value" in given);
     if (isPlace) return;
+    if (hasUnknown) refuseMisspelt(call, given, names, path);
     if (hasUnknown) this.#reportNames(call, given, names, path);
     if (alternatives.has(names)) this.#reportSurplus(call, given, names, path);
   }
@@ -119,7 +120,11 @@ export class UsageWarnings {
       const checkedMethod = (...args: unknown[]): unknown => {
         for (const [at, rule] of rules.entries()) {
           if (typeof rule !== "object" || typeof args[at] === "string") continue;
-          this.checkOptions(call, args[at], rule);
+          try {
+            this.checkOptions(call, args[at], rule);
+          } catch (thrown) {
+            return Promise.reject(thrown);
+          }
           // A null becomes undefined, so that the method's default parameter applies.
           args[at] ??= undefined;
         }
@@ -295,6 +300,28 @@ const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(untilEmpty|drain|burst)$/i, "A worker runs until its signal aborts."],
   [/^dryRun$/i, "Only the changes of members have a dry run."],
 ];
+
+/**
+ * Refuses a name that means an option of this call, since the call would do something else than
+ * was asked. Other unknown names may belong to a program's own object, and only cause a warning.
+ * @throws LogError INVALID_ARGUMENT
+ */
+function refuseMisspelt(
+  call: string,
+  given: Record<string, unknown>,
+  names: AnyNames,
+  path: string,
+): void {
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined || Object.hasOwn(names, name)) continue;
+    const synonym = SYNONYMS.find(([words, known]) => words.test(name) && known in names);
+    const meant = synonym?.[1] ?? nearestOf([name], names);
+    if (meant === undefined || given[meant] !== undefined) continue;
+    // These change how long a call tries, and not its result.
+    if (meant === "timeoutMs" || meant === "retry") continue;
+    throw invalid(`${call} has no option ${quoted([path + name])}`, adviceFor(name, names) ?? "");
+  }
+}
 
 function adviceFor(name: string, names: AnyNames): string | undefined {
   const synonym = SYNONYMS.find(([words, known]) => words.test(name) && known in names);

@@ -173,7 +173,6 @@ export class LogHandle implements BalsaLog {
     options?: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]> {
     this.#checkOpen();
-    warnOfFurtherPartitions(this.#context, "reads");
     return this.#reader.read(offset, count ?? 1, options ?? {});
   }
 
@@ -181,7 +180,6 @@ export class LogHandle implements BalsaLog {
     const options = withPlainPositions(given ?? {});
     this.#check("tail()", options, TAIL_OPTIONS);
     refuseMissingKey(options);
-    warnOfFurtherPartitions(this.#context, "reads");
     return new TailIterator<V>(this.#context, options);
   }
 

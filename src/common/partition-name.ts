@@ -1,3 +1,5 @@
+import { invalid, type LogError } from "./errors.ts";
+
 /**
  * Identifies one partition of a topic. For example, the log `orders@2` is partition 2 of the topic
  * `orders`, and the log `orders` is partition 0.
@@ -73,5 +75,13 @@ export function usesOnlyFirst(topic: string, partitions: number, use: PartitionU
   return (
     `has ${partitions} partitions, and this ${use} only the first (${exactName(topic)}). ` +
     `The other records are in the ${others}.`
+  );
+}
+
+/** Returns the error for a read that names a topic, and would get only partition 0. */
+export function needsPartition(topic: string, partitions: number): LogError {
+  return invalid(
+    `the log ${topic} has ${partitions} partitions, and a reader gets only one`,
+    `read each of ${exactName(topic)} to ${partitionName(topic, partitions - 1)}`,
   );
 }

@@ -3,7 +3,7 @@ import { copyError, LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
-import { namesOnePartition, storedName } from "../../common/partition-name.ts";
+import { namesOnePartition, needsPartition, storedName } from "../../common/partition-name.ts";
 import type { Scheduler, SinceCongested } from "../../common/ports.ts";
 import { Scope } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
@@ -77,6 +77,11 @@ export class LogBinding {
   whenResolved(listener: (partitions: number) => void): void {
     if (this.isResolved) listener(this.#partitions);
     else this.#onResolved = listener;
+  }
+
+  /** @throws LogError INVALID_ARGUMENT if the resolved name means several partitions */
+  requireOnePartition(): void {
+    if (this.meansTopic && this.#partitions > 1) throw needsPartition(this.name, this.#partitions);
   }
 
   /**

@@ -17,7 +17,6 @@ import {
 } from "../connection/calls.ts";
 import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "../producer/conditions.ts";
 import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "../producer/delays.ts";
-import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { GroupMember } from "./group-member.ts";
 import { sourceContext } from "./group-source.ts";
 import {
@@ -217,7 +216,6 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#context = context;
     this.#delayLimit = new DelayLimit(context);
     this.#source = sourceContext(context, options.source);
-    warnOfFurtherPartitions(this.#source, "reads");
     this.#name = name;
     this.#options = options;
     this.#selectsKeys = keyFilter(options) !== undefined;

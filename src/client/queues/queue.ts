@@ -3,7 +3,6 @@ import { WORKER_DEFAULTS } from "../../common/limits.ts";
 import { Scope } from "../../common/scope.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import { DeadLetters } from "./dead-letters.ts";
-import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { sourceContext } from "../groups/group-source.ts";
 import type { Job } from "./job.ts";
 import { JobRunner } from "./job-runner.ts";
@@ -97,7 +96,6 @@ export class LogQueue<V> implements Queue<V> {
     this.name = name;
     this.#context = context;
     this.#source = sourceContext(context, options.source);
-    warnOfFurtherPartitions(this.#source, "reads");
     this.#options = { ...options };
     this.#workersOfClient = workersOfClient;
   }
@@ -163,9 +161,11 @@ export class LogQueue<V> implements Queue<V> {
   ): Promise<WorkerSettings> {
     const { from = "start", order, window = 0 } = this.#options;
     const source = this.#source;
+    const sourceId = await logIdOf(source, { signal });
+    source.binding.requireOnePartition();
     return {
       queue: this.name,
-      sourceId: source === this.#context ? undefined : await logIdOf(source, { signal }),
+      sourceId: source === this.#context ? undefined : sourceId,
       byKey: order === "key",
       window,
       firstOffset: from === "start" ? undefined : await startOffset(source, from, { signal }),

@@ -72,10 +72,15 @@ export class RecordReader {
       const limit = { signal: scope?.signal ?? options.signal, timeoutMs };
       const calls = consistency === "local" ? this.#local : this.#linearizable;
       const requests = new ReadRequests(context, calls, options, limit);
-      if (backward !== true) return await readForward(requests, position, count, codec);
+      if (backward !== true) {
+        const records = await readForward(requests, position, count, codec);
+        context.binding.requireOnePartition();
+        return records;
+      }
 
       // The search also fetches records that it does not return, and the codec must not see them.
       const page = await this.#readBackward(requests, position, count);
+      context.binding.requireOnePartition();
       return page.map((record) => decodeInPlace(record, codec));
     } catch (thrown) {
       throw errorAbout(context.binding.name, LogError.from(thrown));

@@ -321,6 +321,7 @@ export class TailIterator<V> implements Tail<V> {
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
 
     await this.#lookUp({ signal });
+    this.#context.binding.requireOnePartition();
     let skipsTrimmed = false;
     while (!this.#done) {
       const isRetry = this.#begun || retries.last !== undefined;
@@ -529,6 +530,7 @@ export class TailIterator<V> implements Tail<V> {
 
     const { binding, scheduler } = this.#context;
     const channel = await binding.channel(address, signal, this.#options.consistency === "local");
+    binding.requireOnePartition();
 
     // A paused node does not refuse a connection, and pings begin only once the connection is
     // ready.

@@ -324,7 +324,6 @@ export class KeyValueView<V> implements View<V> {
 
   async #ask(key: string, options: GetOptions): Promise<GetResponse> {
     refuseOtherLog(options, this.#context.binding.name);
-    warnOfFurtherPartitions(this.#context, "reads");
 
     const { consistency, ...limits } = options;
     const request = {
@@ -335,6 +334,7 @@ export class KeyValueView<V> implements View<V> {
     const answer = await (consistency === "local"
       ? callCluster(this.#context, "read", "Get", request, limits)
       : this.#linearizable.ask(request, limits));
+    this.#context.binding.requireOnePartition();
     recordLogEnd(this.#context, answer.highWatermark);
     return answer;
   }
@@ -347,7 +347,6 @@ export class KeyValueView<V> implements View<V> {
 
   #tail(prefix: string, options: InnerTailOptions<V>): TailIterator<V> {
     refuseOtherLog(options, this.#context.binding.name);
-    warnOfFurtherPartitions(this.#context, "reads");
     const keyPrefix = this.#own(prefix);
     const codec = this.#codec;
     return new TailIterator<V>(this.#context, { ...options, codec, keyPrefix, textKeysOnly: true });

@@ -2,6 +2,7 @@
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../../common/log-id.ts";
 import {
   namesOnePartition,
+  needsPartition,
   type PartitionUse,
   storedName,
   usesOnlyFirst,
@@ -29,6 +30,7 @@ export function logOfUrl(url: string | undefined): string | undefined {
 /**
  * Returns a warning if the URL names a topic with several partitions, because the request uses only
  * partition 0.
+ * @throws LogError INVALID_ARGUMENT for such a read, whose answer would be incomplete
  */
 export async function otherPartitions(
   { log, node }: ServiceContext,
@@ -38,5 +40,6 @@ export async function otherPartitions(
   if (isDefaultLog(log) || namesOnePartition(nameInUrl(url) ?? log.name)) return undefined;
   const partitions = await countPartitions(node, log.name);
   if (partitions <= 1) return undefined;
+  if (use === "reads") throw needsPartition(log.name, partitions);
   return `the log ${log.name} ${usesOnlyFirst(log.name, partitions, use)}`;
 }

@@ -2,6 +2,7 @@ import { closeSync, openSync, readSync } from "node:fs";
 import { open, stat } from "node:fs/promises";
 import { homedir } from "node:os";
 import { LogError } from "./errors.ts";
+import { decoderFor } from "./text-decoder.ts";
 import { urlProblem } from "./url-as-path.ts";
 
 /** The limit of a file with settings, rights, keys, certificates or a token. */
@@ -113,13 +114,11 @@ class Content {
       throw this.#refusal(`${this.#path}: is larger than ${this.#maxBytes / 2 ** 20} MiB`, WRONG);
     }
     const bytes = Buffer.concat(this.#parts);
-    // Windows PowerShell writes UTF-16.
-    if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) bytes.swap16();
-    const text = bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8");
+    const text = decoderFor(bytes).decode(bytes);
     if (text.includes("\0")) {
       throw this.#refusal(`${this.#path}: is not UTF-8 text: it has zero bytes`, WRONG);
     }
-    return text.replace(/^\uFEFF/, "").replaceAll(/\r\n?/g, "\n");
+    return text.replaceAll(/\r\n?/g, "\n");
   }
 
   unreadable(thrown: unknown): LogError {

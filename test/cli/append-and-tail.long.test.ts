@@ -42,7 +42,6 @@ describe("append", () => {
   it.each<[string, Buffer]>([
     ["empty lines", Buffer.from("\n\na\n\n")],
     ["a last line without a newline", Buffer.from("a\nb")],
-    ["carriage returns", Buffer.from("a\r\nb\r\n")],
     ["bytes that are no text", Buffer.from(Array.from({ length: 256 }, (_, byte) => byte))],
     ["a line as long as many chunks", Buffer.alloc(900_000, "x")],
     ["nothing at all", Buffer.alloc(0)],
@@ -147,10 +146,10 @@ describe("append", () => {
 
   it("splits keys at the first delimiter", async () => {
     const from = await end();
-    const input = "a:1\nb:2:3\nnone\n:empty\n";
+    const input = "a:1\r\nb:2:3\n\n:empty\n";
     expect((await single.balsa(["append", "-K", ":"], { input })).code).toBe(0);
     const printed = await tailFrom(from, "-f", "[%k|%v]");
-    expect(printed.toString()).toBe("[a|1][b|2:3][|none][|empty]");
+    expect(printed.toString()).toBe("[a|1][b|2:3][|empty]");
   });
 
   it("prints acknowledgements, or a summary as JSON", async () => {

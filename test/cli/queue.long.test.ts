@@ -32,7 +32,8 @@ async function stdoutOf(line: string, ...more: readonly string[]): Promise<strin
 /** Creates a log with records such as `key=value`. */
 async function logWith(name: string, ...records: readonly string[]): Promise<void> {
   await stdoutOf(`log create ${name}`);
-  if (records.length > 0) await stdoutOf(`append --log ${name} -K = --`, ...records);
+  const keyed = records[0]?.includes("=") === true ? " -K =" : "";
+  if (records.length > 0) await stdoutOf(`append --log ${name}${keyed} --`, ...records);
 }
 
 const described = async (log: string) =>

@@ -39,8 +39,8 @@ const flags = {
   delimiter: {
     alias: "D",
     read: parseByte,
-    default: "\\n",
-    describe: "The byte that ends each record of stdin, such as \\0; '' makes one record of all",
+    describe:
+      "Read stdin as bytes, which this one cuts into records: \\n, \\0; '' makes one of all",
   },
   "from-json": {
     alias: "J",
@@ -153,10 +153,10 @@ type Arguments = ArgumentsOf<typeof positionals & typeof flags> & OutputArgument
 
 export const append = defineCommand({
   details:
-    "Each value, or each line of stdin without its newline, becomes one record, byte for byte:\n" +
-    "binary and empty lines too, and a last line that has no newline. A record counts as\n" +
-    "appended when it is synced on a majority of the nodes. Leaders may be killed meanwhile:\n" +
-    "nothing is lost, nothing is written twice.",
+    "Each value, or each line of stdin, becomes one record. A line ends with \\n or \\r\\n\n" +
+    "and has no byte order mark; its other bytes are kept. A record counts as appended when\n" +
+    "it is synced on a majority of the nodes. Leaders may be killed meanwhile: nothing is\n" +
+    "lost, nothing is written twice.",
   positionals,
   flags,
   ignores: [
@@ -250,7 +250,7 @@ class AppendRun {
     this.#delay = delayIn(args);
     if (hasObjects(args)) this.#json = new JsonObjects(args.keyField);
     else if (args.fromJson) this.#json = new JsonRecords("--objects in place of --from-json");
-    this.#notes = new InputNotes(args.delimiter);
+    this.#notes = new InputNotes();
     this.#printing = args.printAcks;
     // The append continues when the reader of the acknowledgements goes away.
     process.stdout.removeAllListeners("error").on("error", () => (this.#printing = false));

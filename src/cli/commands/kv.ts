@@ -8,7 +8,6 @@ import { type OutputFormat, printObject, write } from "../output/output.ts";
 import { offsetOrTime, parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/printable.ts";
-import { TextMarks } from "../../wire/records/input-encoding.ts";
 import { exitWhenReaderLeaves, forStdout, say } from "../output/terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;
@@ -63,7 +62,6 @@ export const put = defineCommand({
     const value = args.value === undefined ? await readStdin() : Buffer.from(args.value);
     const ack = await withView(args, (view) => view.put(key, value, onlyIf(ifOffset)));
     await printObject(writeOut, ack, offsetText(writeOut, ack.offset));
-    if (args.value === undefined) warnOfTextMarks(value);
   },
 });
 
@@ -186,12 +184,6 @@ async function readStdin(): Promise<Buffer> {
     }
   }
   return Buffer.concat(chunks);
-}
-
-function warnOfTextMarks(value: Buffer): void {
-  const marks = new TextMarks("whole");
-  marks.note(value);
-  if (marks.warning !== undefined) say(`warning: ${marks.warning}`);
 }
 
 /** Prints many small objects, each as a line of text or as JSON. */

@@ -1,10 +1,11 @@
 import type { Readable } from "node:stream";
 import type { Batch } from "../../client/producer/import.ts";
 import type { AppendInput } from "../../client/index.ts";
+import { invalid } from "../../common/errors.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";
 import type { JsonRecords } from "../../wire/records/json-records.ts";
-import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";
+import { asUtf8, beginsLikeGzip, TextLines } from "../../wire/records/input-encoding.ts";
 import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import { recordSize } from "../../wire/records/record-batch.ts";
 import { batchRecordOf, type RecordInput as Input } from "../../wire/records/record-lines.ts";
@@ -20,6 +21,8 @@ const BATCH_BYTES = 512 << 10;
 /** A line that holds a JSON array of at least this size was probably meant to be many records. */
 const LARGE_ARRAY_BYTES = 64 << 10;
 const WITH_OBJECTS = "with --objects, each of its objects becomes a record";
+const NO_DELIMITER = "has no key: the --key-delimiter is not in it";
+const AS_BYTES = String.raw`-D '\n'`;
 
 interface InputOptions {
   /** If set, the input is records as `tail -w ndjson` prints them, or objects to store whole. */
@@ -39,27 +42,17 @@ interface InputOptions {
  * Collects warnings about input that is stored as it came, but probably not as the user meant it.
  */
 export class InputNotes {
-  readonly marks: TextMarks;
   #withoutKey = 0;
   #firstWithoutKey = "";
   #delimiterNote: string | undefined;
   #arrayNote: string | undefined;
-
-  constructor(delimiter: number | "none") {
-    this.marks = new TextMarks(delimiter === "none" ? "whole" : "lines");
-  }
 
   get warnings(): readonly string[] {
     const withoutKey =
       `${pluralize(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
       "the --key-delimiter is not in it";
     const ofKeys = this.#withoutKey === 0 ? [] : withoutKey;
-    return [
-      this.marks.warning ?? [],
-      this.#delimiterNote ?? [],
-      ofKeys,
-      this.#arrayNote ?? [],
-    ].flat();
+    return [this.#delimiterNote ?? [], ofKeys, this.#arrayNote ?? []].flat();
   }
 
   /**
@@ -92,7 +85,7 @@ export function* batchesOfValues(
   values: readonly string[],
   options: InputOptions,
 ): Generator<Batch> {
-  const gather = new Gatherer(options);
+  const gather = new Gatherer(options, "values");
   for (const [at, value] of values.entries()) {
     const bytes = Buffer.from(value);
     const whole = options.json instanceof JsonObjects ? objectsIn(bytes) : [bytes];
@@ -109,14 +102,16 @@ function* objectsIn(value: Buffer): Generator<Buffer> {
 
 /**
  * Yields the lines of a stream in batches. Lines that have arrived do not wait for later ones.
- * `delimiter` is the byte that ends a line. With `none`, the whole stream is one line.
+ * `delimiter` is the byte that ends a line. With `none`, the whole stream is one line. Without a
+ * delimiter, the stream is text.
  */
 export async function* batchesOfLines(
   stream: Readable,
   options: InputOptions,
-  delimiter: number | "none",
+  delimiter?: number | "none",
 ): AsyncGenerator<Batch> {
-  const gather = new Gatherer(options);
+  const isText = delimiter === undefined && options.json === undefined;
+  const gather = new Gatherer(options, isText ? "text" : "bytes");
 
   // The delimiter of the key is not stored.
   const maxTextBytes = MAX_RECORD_BYTES + Buffer.byteLength(options.keyDelimiter ?? "");
@@ -126,12 +121,14 @@ export async function* batchesOfLines(
     throw tooLarge(`line ${lineNumber}`, beginning);
   };
   const objects = options.json instanceof JsonObjects ? new ObjectSplitter() : undefined;
-  const splitter = objects ?? new LineSplitter(maxBytes, refuse, delimiter);
+  const pieces = new LineSplitter(maxBytes, refuse, delimiter);
+  const splitter = objects ?? (isText ? new TextLines(pieces, AS_BYTES) : pieces);
 
-  const marks = options.json === undefined ? options.notes?.marks : undefined;
   let lines = 0;
   const add = (line: Buffer): Generator<Batch> => {
-    marks?.note(line);
+    if (lines === 0 && isText && beginsLikeGzip(line)) {
+      throw invalid("the input is compressed with gzip", "decompress it: gunzip < FILE");
+    }
     if (lines === 0 && options.json === undefined && delimiter !== "none") {
       options.notes?.firstLine(line);
     }
@@ -139,7 +136,7 @@ export async function* batchesOfLines(
   };
 
   try {
-    for await (const chunk of options.json === undefined ? stream : asUtf8(stream)) {
+    for await (const chunk of isText || options.json !== undefined ? asUtf8(stream) : stream) {
       for (const line of splitter.split(chunk as Buffer)) yield* add(line);
       yield* gather.rest();
     }
@@ -183,7 +180,11 @@ export async function* conditionalBatch(
   yield all;
 }
 
+/** Where the input comes from: the arguments, or stdin without or with `--delimiter`. */
+type Source = "values" | "text" | "bytes";
+
 class Gatherer {
+  readonly #source: Source;
   readonly #json: InputOptions["json"];
   readonly #key: Buffer | undefined;
   readonly #delimiter: KeyDelimiter | undefined;
@@ -194,7 +195,8 @@ class Gatherer {
   #batch: AppendInput[] = [];
   #bytes = 0;
 
-  constructor(options: InputOptions) {
+  constructor(options: InputOptions, source: Source) {
+    this.#source = source;
     const { key, keyDelimiter, headers = [], tombstone = false } = options;
     const { maxRecords = BATCH_RECORDS, json } = options;
     this.#json = json;
@@ -215,10 +217,9 @@ class Gatherer {
    * Adds one line. `name`, such as `line 3`, is for the error. @throws Failure if it is too large
    */
   *add(line: Buffer, name: string): Generator<Batch> {
-    const input = this.#json === undefined ? this.#split(line) : this.#json.read(line, name);
+    const input = this.#json === undefined ? this.#split(line, name) : this.#json.read(line, name);
     if (input === undefined) return;
     const { key, value, headers = this.#headers, createTime } = input;
-    if (key === undefined && this.#delimiter !== undefined) this.#notes?.lacksKeyDelimiter(name);
     const size = recordSize(batchRecordOf({ key, value, headers, createTime }));
     if (size > MAX_RECORD_BYTES) {
       yield* this.rest();
@@ -238,8 +239,20 @@ class Gatherer {
     yield batch;
   }
 
-  #split(line: Buffer): Input {
-    const { key, value } = this.#delimiter?.split(line) ?? { key: this.#key, value: line };
+  #split(line: Buffer, name: string): Input | undefined {
+    const delimiter = this.#delimiter;
+    const { key, value } = delimiter?.split(line) ?? { key: this.#key, value: line };
+    if (delimiter !== undefined && this.#source === "text") {
+      if (delimiter.isBlankRow(line)) return undefined;
+      const fault = key === undefined ? NO_DELIMITER : delimiter.faultOf(key, value);
+      if (fault !== undefined) {
+        throw invalid(`${name} ${fault}`, `${AS_BYTES} stores such lines as they are`);
+      }
+    } else if (delimiter !== undefined && key === undefined) {
+      if (this.#source === "values") throw invalid(`${name} ${NO_DELIMITER}`, "-k gives one key");
+      this.#notes?.lacksKeyDelimiter(name);
+    }
+
     const deletes = this.#tombstone && key !== undefined && value.length === 0;
     return { key, value: deletes ? undefined : value, headers: this.#headers };
   }

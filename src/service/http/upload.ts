@@ -1,4 +1,4 @@
-import { isAscii } from "node:buffer";
+import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
@@ -10,7 +10,7 @@ import { frameRecords, iterateFrames } from "../../wire/records/frame-records.ts
 import { hasSameContent, otherInput } from "../../wire/records/same-input.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
-import { asUtf8, TextMarks } from "../../wire/records/input-encoding.ts";
+import { asUtf8, TextLines } from "../../wire/records/input-encoding.ts";
 import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import {
   type BatchRecord,
@@ -40,6 +40,8 @@ const MAX_JSON_LINE_BYTES = 2 * MAX_RECORD_BYTES;
 
 /** The content type that `curl` sends with `-d` or `--data-binary`. */
 const FORM_TYPE = "application/x-www-form-urlencoded";
+/** With this content type, a line loses only its `\n`. */
+const BYTES_TYPE = "application/octet-stream";
 const JOINED_LINES = "`curl -d @FILE` removes the line ends of a file: use --data-binary @FILE";
 
 /** The state that an upload shares with appends over gRPC. */
@@ -67,7 +69,7 @@ export class Upload {
   /** The parser for JSON. Undefined if the lines are plain text. */
   readonly #json: JsonRecords | JsonObjects | undefined;
   /** Cuts the body into lines, or into the objects that take their place. */
-  readonly #splitter: LineSplitter | ObjectSplitter;
+  readonly #splitter: LineSplitter | ObjectSplitter | TextLines;
   readonly #isForm: boolean;
   readonly #key: Buffer | undefined;
   readonly #condition: Condition | undefined;
@@ -77,7 +79,6 @@ export class Upload {
    * The earliest time at which queues may run the records as jobs, if a request header gives one.
    */
   readonly #runAtMs: number | undefined;
-  readonly #marks = new TextMarks();
   readonly #warnings: Set<string>;
   #lines = 0;
   /** The number of records so far. Blank lines in JSON input are not counted. */
@@ -131,7 +132,10 @@ export class Upload {
       const mayBeArray = this.#json !== undefined || beginsArrayOfObjects(beginning);
       throw withJoinedLinesHint(tooLarge(message, mayBeArray ? ofArray : ""));
     };
-    this.#splitter = query.objects ? new ObjectSplitter() : new LineSplitter(maxBytes, refuse);
+    const lines = new LineSplitter(maxBytes, refuse);
+    if (query.objects) this.#splitter = new ObjectSplitter();
+    else if (this.#json !== undefined || type === BYTES_TYPE) this.#splitter = lines;
+    else this.#splitter = new TextLines(lines, `Content-Type: ${BYTES_TYPE}`);
   }
 
   /** Whether the request has the format for shippers, which stores each object whole. */
@@ -150,7 +154,7 @@ export class Upload {
     // error.
     if (this.#written.records === 0) return this.#written;
 
-    const warnings = [this.#written.warning, ofFields, this.#marks.warning, ...this.#warnings];
+    const warnings = [this.#written.warning, ofFields, ...this.#warnings];
     const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
     return { ...this.#written, ...(warning !== "" && { warning }) };
   }
@@ -186,7 +190,8 @@ export class Upload {
    */
   async append(body: AsyncIterable<Buffer>, hasFullBatch: () => void): Promise<void> {
     if (this.#runAtMs !== undefined) await this.#checkDelay(this.#runAtMs);
-    for await (const chunk of this.#json === undefined ? body : asUtf8(body)) {
+    const isText = this.#json !== undefined || this.#splitter instanceof TextLines;
+    for await (const chunk of isText ? asUtf8(body) : body) {
       for (const line of this.#splitter.split(chunk)) {
         if (!this.#take(line)) continue;
         hasFullBatch();
@@ -299,10 +304,9 @@ export class Upload {
       return input && withRunAt(batchRecordOf(input), this.#runAtMs);
     }
 
-    this.#marks.note(line);
     const charset = this.#otherCharset;
-    // Some clients declare Latin-1 for all text, which makes no difference if the text is ASCII.
-    if (charset !== undefined && (!isAscii(line) || line.includes(0))) {
+    // Some clients declare Latin-1 for all text, even if it is ASCII or has a byte order mark.
+    if (charset !== undefined && (!isUtf8(line) || line.includes(0))) {
       this.#warnings.add(
         `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +
           `convert it first with iconv -f ${charset} -t UTF-8`,

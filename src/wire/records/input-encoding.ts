@@ -1,5 +1,7 @@
-import { isUtf8 } from "node:buffer";
-import { LogError } from "../../common/errors.ts";
+import type { TextDecoder } from "node:util";
+import { invalid } from "../../common/errors.ts";
+import { decoderFor } from "../../common/text-decoder.ts";
+import type { LineSplitter } from "./line-splitter.ts";
 
 /** Whether the bytes are the start of a gzip file. */
 export function beginsLikeGzip(bytes: Buffer): boolean {
@@ -22,130 +24,99 @@ export async function* withHead(
   if (head !== undefined) yield head;
 }
 
-const UTF16_MARKS: Readonly<Record<string, string>> = { fffe: "utf-16le", feff: "utf-16be" };
-
 /**
- * Yields a stream of JSON as UTF-8. The stream is converted if it begins with the byte order mark
- * of UTF-16, as files written by Windows PowerShell do.
+ * Converts a stream to UTF-8 if it begins with the byte order mark of UTF-16. Any other stream is
+ * passed on unchanged.
  * @throws LogError INVALID_ARGUMENT
  */
 export async function* asUtf8(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let convert: ((chunk?: Buffer) => Buffer) | undefined;
-  let isFirst = true;
-  for await (const chunk of withHead(chunks, 2)) {
-    const encoding = isFirst ? UTF16_MARKS[chunk.toString("hex", 0, 2)] : undefined;
-    isFirst = false;
-    if (encoding !== undefined) convert = converterFrom(encoding);
-    yield convert === undefined ? chunk : convert(chunk);
+  let decoder: TextDecoder | undefined;
+  let head: Buffer = Buffer.alloc(0);
+  for await (let chunk of chunks) {
+    if (decoder === undefined) {
+      chunk = head = Buffer.concat([head, chunk]);
+      // Only half a mark waits for more, so that a first empty line is not held back.
+      if (head.length < 2 && head.every((byte) => byte >= 0xfe)) continue;
+      decoder = decoderFor(head, true);
+    }
+    yield decoder.encoding === "utf-8" ? chunk : converted(decoder, chunk);
   }
-  if (convert !== undefined) yield convert();
+  if (decoder === undefined) yield head;
+  else if (decoder.encoding !== "utf-8") yield converted(decoder);
 }
 
-/** Converts one chunk after the other; a call without a chunk ends the stream. */
-function converterFrom(encoding: string): (chunk?: Buffer) => Buffer {
-  const decoder = new TextDecoder(encoding, { fatal: true });
-  return (chunk) => {
-    try {
-      return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }));
-    } catch {
-      throw new LogError("INVALID_ARGUMENT", "the input begins as UTF-16, but becomes invalid", {
-        hint: "it may be cut off, or joined from several files: save it as UTF-8",
-      });
-    }
-  };
+/** Converts the next chunk. A call without a chunk ends the stream. */
+function converted(decoder: TextDecoder, chunk?: Buffer): Buffer {
+  try {
+    const text = decoder.decode(chunk, { stream: chunk !== undefined });
+    if (!text.includes("\0")) return Buffer.from(text);
+  } catch {
+    // The refusal follows.
+  }
+  throw invalid(
+    "the input begins as UTF-16, but becomes invalid",
+    "it may be UTF-32, cut off, or joined from several files: save it as UTF-8",
+  );
 }
 
 const CARRIAGE_RETURN = 0x0d;
-const STORED = "it is stored byte for byte; to store plain text, pipe the input through";
+
+export function withoutMark(line: Buffer): Buffer {
+  return line[0] === 0xef && line[1] === 0xbb && line[2] === 0xbf ? line.subarray(3) : line;
+}
+
+export function withoutReturn(line: Buffer): Buffer {
+  return line[line.length - 1] === CARRIAGE_RETURN ? line.subarray(0, -1) : line;
+}
 
 /**
- * Detects the bytes that editors and Windows add to a text, in input that is stored byte for byte.
- * They cause trouble: an invisible byte makes a different key, and splitting UTF-16 into lines cuts
- * characters in two.
+ * Splits text into lines, which end with `\n` or `\r\n`. A byte order mark is no part of a line:
+ * joined and rotated files have one in later lines too. All other bytes are kept. As in git, an
+ * input with a zero byte near its start is binary, and loses only each `\n`.
  */
-export class TextMarks {
-  readonly #isSplit: boolean;
-  #pieces = 0;
-  /** What the first piece shows the input to be: `text`, `binary`, `gzip`, or a kind of UTF-16. */
-  #kind = "text";
-  #byteOrderMark: "first" | "later" | undefined;
-  #hasReturns = false;
-  /** The first piece has a `\r` with other text after it, and no newline. */
-  #hasInnerReturn = false;
+export class TextLines {
+  readonly #splitter: LineSplitter;
+  readonly #asBytes: string;
+  #isBinary: boolean | undefined;
+  #hasLine = false;
 
-  /** @param input `whole` if all of the input is one value, and so one piece */
-  constructor(input: "lines" | "whole" = "lines") {
-    this.#isSplit = input === "lines";
+  /** @param asBytes the caller's way to store bytes as they are, for the hint */
+  constructor(splitter: LineSplitter, asBytes: string) {
+    this.#splitter = splitter;
+    this.#asBytes = asBytes;
   }
 
-  /** Takes each line without its newline, before a key is split off. */
-  note(piece: Buffer): void {
-    if (this.#pieces++ === 0) this.#noteFirst(piece);
-    else if (hasUtf8Mark(piece)) this.#byteOrderMark = "later";
-    if (!this.#hasReturns && piece[piece.length - 1] === CARRIAGE_RETURN) {
-      this.#hasReturns = isText(piece);
+  *split(chunk: Buffer): Generator<Buffer> {
+    if (this.#isBinary === undefined && chunk.length > 0) this.#begin(chunk);
+    for (const line of this.#splitter.split(chunk)) {
+      this.#hasLine = true;
+      yield this.#isBinary ? line : withoutReturn(withoutMark(line));
     }
   }
 
-  /** Names what was found and a command that removes it; undefined for plain text and binary. */
-  get warning(): string | undefined {
-    const found = this.#findings();
-    if (found.length === 0) return undefined;
-    const what = found.map(([finding]) => finding).join(" and ");
-    return `the input ${what}; ${STORED}: ${found.map(([, filter]) => filter).join(" | ")}`;
-  }
-
-  #noteFirst(piece: Buffer): void {
-    const utf16 = utf16Of(piece);
-    if (beginsLikeGzip(piece)) this.#kind = "gzip";
-    else this.#kind = utf16 ?? (piece.includes(0) ? "binary" : "text");
-    if (hasUtf8Mark(piece)) this.#byteOrderMark = "first";
-    const at = piece.indexOf(CARRIAGE_RETURN);
-    if (at === -1 || (utf16 === undefined && !isText(piece))) return;
-    if (utf16 !== undefined || piece.includes("\r\n")) this.#hasReturns = true;
-    else this.#hasInnerReturn = at < piece.length - 1;
-  }
-
-  #findings(): (readonly [finding: string, filter: string])[] {
-    const kind = this.#kind;
-    if (kind === "gzip" && this.#isSplit) return [["is compressed with gzip", "gunzip"]];
-    if (kind === "gzip" || kind === "binary") return [];
-
-    const found: (readonly [string, string])[] = [];
-    if (kind !== "text") found.push(["is UTF-16", `iconv -f ${kind} -t UTF-8`]);
-    else if (this.#byteOrderMark === "first") {
-      found.push(["begins with a byte order mark", "tail -c +4"]);
-    } else if (this.#byteOrderMark === "later") {
-      found.push(["has byte order marks", String.raw`sed "s/^$(printf '\357\273\277')//"`]);
+  /** Returns a last line that has no end. @throws LogError INVALID_ARGUMENT */
+  rest(): Buffer | undefined {
+    const rest = this.#splitter.rest();
+    if (rest === undefined || this.#isBinary) return rest;
+    if (!this.#hasLine && rest.includes(CARRIAGE_RETURN)) {
+      throw invalid(
+        String.raw`the lines of the input end with \r alone`,
+        String.raw`end them with \n; ${this.#asBytes} stores the input as it is`,
+      );
     }
-
-    if (this.#hasInnerReturn && this.#pieces === 1) {
-      found.push([String.raw`ends its lines with \r alone`, String.raw`tr '\r' '\n'`]);
-    } else if (this.#hasReturns) {
-      found.push([String.raw`has \r at the end of lines`, String.raw`tr -d '\r'`]);
-    }
-    return found;
+    // A shell's `$(cat FILE)` leaves the `\r` of the last line.
+    const line = withoutReturn(withoutMark(rest));
+    return line.length > 0 ? line : undefined;
   }
-}
 
-function hasUtf8Mark(bytes: Buffer): boolean {
-  return bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf;
-}
-
-/** Whether the bytes are text in UTF-8, or have no control characters, as text in Latin-1. */
-function isText(bytes: Buffer): boolean {
-  return isUtf8(bytes) ? !bytes.includes(0) : bytes.every((byte) => byte >= 0x20 || isBlank(byte));
-}
-
-function isBlank(byte: number): boolean {
-  return byte === 0x09 || byte === 0x0a || byte === CARRIAGE_RETURN;
-}
-
-/** The name that iconv has for the encoding, if the bytes begin like UTF-16. */
-function utf16Of(bytes: Buffer): string | undefined {
-  const head = bytes.toString("latin1", 0, 16);
-  if (bytes.toString("hex", 0, 2) in UTF16_MARKS) return "UTF-16";
-  const zeros = head.replaceAll(/[\t\r\n -~]/g, "a").replaceAll("\0", "0");
-  if (/^(a0){3,}a?$/.test(zeros)) return "UTF-16LE";
-  return /^(0a){3,}0?$/.test(zeros) ? "UTF-16BE" : undefined;
+  #begin(head: Buffer): void {
+    this.#isBinary = head.subarray(0, 8000).includes(0);
+    // Without a mark, UTF-16 would pass as binary, and its characters would be cut in two.
+    if (/^\0?(?:[\t-~]\0){4}/.test(head.toString("latin1", 0, 9))) {
+      throw invalid(
+        "every second byte of the input is zero, as in UTF-16",
+        `save it as UTF-8; ${this.#asBytes} stores it as it is`,
+      );
+    }
+  }
 }

@@ -69,6 +69,7 @@ export class JsonObjects {
 function checkJson(text: string, place: string): void {
   const refusal = (fault: string, hint: string) =>
     new LogError("INVALID_ARGUMENT", `${place} ${fault}`, { hint });
+  if (text.includes("\0")) throw refusal("has zero bytes, as UTF-16 has", "save it as UTF-8");
   if (isDeeperThan(MAX_JSON_DEPTH, text)) {
     throw refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "append it as a line of text");
   }

@@ -88,6 +88,9 @@ export class JsonRecords {
     try {
       JSON.parse(text);
     } catch (error) {
+      if (/\}\r+\{/.test(text)) {
+        throw this.#refusal(String.raw`has records that end with \r alone`, String.raw`use \n`);
+      }
       const isOtherLayout = /\}\s*\{/.test(text) || /[{,]$/.test(text);
       throw this.#refusal(
         "is not JSON",

@@ -47,7 +47,7 @@ describe("A record as a line of JSON", () => {
     ["is nested more than 1000 deep", `{"value":${"[".repeat(1000)}${"]".repeat(1000)}}`],
     ["is a list", '[{"value":"a"}]'],
     ["is not a JSON object", '"a"'],
-    ["is not JSON", '{"value":"a"}\r{"value":"b"}'],
+    ["has records that end with", '{"value":"a"}\r{"value":"b"}'],
   ])("is refused because it %s", (message, line) => {
     expect(() => read(line)).toThrow(`line 1 ${message}`);
   });

@@ -1,0 +1,10 @@
+import type { TextDecoder as Decoder } from "node:util";
+
+/**
+ * Returns the decoder for a text that begins with these bytes: that of its byte order mark, or else
+ * that of UTF-8. Windows PowerShell and Excel write UTF-16. The decoder drops the mark.
+ */
+export function decoderFor([first, second]: Uint8Array, fatal = false): Decoder {
+  if (first === 0xff && second === 0xfe) return new TextDecoder("utf-16le", { fatal });
+  return new TextDecoder(first === 0xfe && second === 0xff ? "utf-16be" : "utf-8", { fatal });
+}

@@ -12,6 +12,8 @@ export class MachineError extends Error {}
 
 /** The chunks of a snapshot. A chunk is valid only until the next one is requested. */
 export interface SnapshotChunks {
+  /** Whether `apply` may continue while the chunks are read. */
+  readonly isFrozen: boolean;
   /** Returns the next chunk, or undefined after the last one. */
   next(): Promise<Uint8Array | undefined>;
   /** Lets the state machine release its frozen view. */
@@ -24,7 +26,7 @@ const BLOCKING_MS = 100;
 const MAX_DIGEST_LENGTH = 64;
 const BYTES_HINT = "a Uint8Array, for a text Buffer.from(text)";
 const REMEDIES = {
-  "snapshot()": "Return small chunks of a frozen view of the state, for example from a generator.",
+  "snapshot()": "Return small chunks of the state, for example from a generator.",
   "restore()": "Add restoreChunks(), which gets the snapshot in chunks.",
   "stateDigest()": "Update the digest in apply(), or compute it in asynchronous steps.",
 };
@@ -81,12 +83,14 @@ export class MachineCalls<Result> {
    */
   snapshot(): Promise<SnapshotChunks> {
     return this.#call("snapshot()", "make a snapshot", async () => {
-      const iterator = iteratorOf(await this.#timed("snapshot()", () => this.#machine.snapshot()));
+      const saved = await this.#timed("snapshot()", () => this.#machine.snapshot());
+      const iterator = iteratorOf(saved);
       // The first chunk may be the live state, which changes while it is written.
       const copy = (chunk?: Uint8Array) => this.#timed("snapshot()", () => chunk?.slice());
       const pulled = [this.#pull(iterator).then(copy)];
       await Promise.allSettled(pulled);
       return {
+        isFrozen: ArrayBuffer.isView(saved) || this.#machine.freezesSnapshot === true,
         next: () => pulled.pop() ?? this.#pull(iterator),
         close: async () => void (await iterator.return?.()),
       };

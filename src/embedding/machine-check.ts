@@ -6,7 +6,7 @@ import { isStateVersion } from "../wire/records/state-pieces.ts";
 
 const REQUIRED = ["apply", "snapshot", "restore"];
 const METHODS = [...REQUIRED, "restoreChunks", "storedPosition", "stateDigest"];
-const MEMBERS = [...METHODS, "stateVersion"];
+const MEMBERS = [...METHODS, "stateVersion", "freezesSnapshot"];
 
 /**
  * Finds the mistakes in a state machine that a compiler would find. A missing method is only a

@@ -56,6 +56,9 @@ export class StateApplier<Result> {
   /** Says what the state is waiting for, if that is known. */
   get whyBehind(): string | undefined {
     const { calls, log } = this.#context;
+    if (this.#parts.saver.holdsState) {
+      return "apply() waits for the last chunk of snapshot(), because freezesSnapshot is not set";
+    }
     const why = log.corruption ?? calls.whyBusy;
     if (why !== undefined || this.#phase !== "restoring") return why;
     if (!this.#restorer.isSearching) return "a snapshot is being restored";

@@ -19,10 +19,15 @@ export interface StateMachine<Result = unknown, Snapshot extends Saved = Uint8Ar
   /** Receives every committed record, in order. Its result becomes the result of `append`. */
   apply(record: LogRecord, position?: string): Result | Promise<Result>;
   /**
-   * Returns the state as bytes or as chunks, which the node copies. `apply` continues after the
-   * first chunk, so all chunks must come from a view of the state that was frozen by then.
+   * Returns the state as bytes or as chunks, which the node copies. `apply` waits for the last
+   * chunk, unless `freezesSnapshot` is true.
    */
   snapshot(): Snapshot | Promise<Snapshot>;
+  /**
+   * If true, `apply` continues after the first chunk of a snapshot, so all chunks must come from a
+   * view of the state that was frozen by then. Default false.
+   */
+  readonly freezesSnapshot?: boolean;
   /** Replaces the state with a snapshot. The state machine may keep and change the bytes. */
   restore(snapshot: Uint8Array, position?: string): void | Promise<void>;
   /**

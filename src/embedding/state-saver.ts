@@ -32,6 +32,8 @@ interface Attempt {
   /** Resolves when the state has reached the first piece, and the machine has frozen its view. */
   readonly frozen: Deferred<{ readonly facts: SnapshotFacts; readonly chunks: SnapshotChunks }>;
   chunks?: Promise<SnapshotChunks>;
+  /** Resolves when no further chunk will be used. */
+  readonly copied: Deferred<void>;
   /** The size of the pieces so far, while the snapshot is incomplete. */
   incompleteBytes: number;
 }
@@ -55,6 +57,8 @@ export class StateSaver {
   #request: Deferred<SavedState> | undefined;
   #pauseMs = SAVE_AGAIN_MS.first;
   #cancelPause: Cancel | undefined;
+  /** Whether `apply` is waiting for the last chunk of a snapshot. */
+  holdsState = false;
 
   constructor(context: StateContext, terms: LeaderTerms) {
     this.#context = context;
@@ -128,12 +132,20 @@ export class StateSaver {
     if (this.#isWriting(id)) this.#context.embedded.isSaving = true;
   }
 
-  /** Takes the snapshot, if the state is at the first piece of the one that this node writes. */
+  /**
+   * Takes the snapshot, if the state is at the first piece of the one that this node writes.
+   * Resolves when the state may change again.
+   */
   async freeze(id: string, facts: SnapshotFacts): Promise<void> {
     const attempt = this.#attempt;
     if (attempt === undefined || !this.#isWriting(id)) return;
     attempt.chunks = this.#context.calls.snapshot();
-    attempt.frozen.resolve({ facts, chunks: await attempt.chunks });
+    const chunks = await attempt.chunks;
+    attempt.frozen.resolve({ facts, chunks });
+    if (chunks.isFrozen) return;
+    this.holdsState = true;
+    await attempt.copied.promise;
+    this.holdsState = false;
   }
 
   /** Gives up a running snapshot, and resolves when the machine has released its view. */
@@ -152,7 +164,13 @@ export class StateSaver {
     const request = this.#request;
     this.#request = undefined;
     this.#endPause();
-    this.#attempt = { id, ending: new AbortController(), frozen: deferred(), incompleteBytes: 0 };
+    this.#attempt = {
+      id,
+      ending: new AbortController(),
+      frozen: deferred(),
+      copied: deferred(),
+      incompleteBytes: 0,
+    };
     this.#ended = this.#run(this.#attempt, saves, request).then(() => {
       this.#attempt = undefined;
       this.consider();
@@ -175,6 +193,7 @@ export class StateSaver {
       if (!signal.aborted) this.#pauseAfter(error, attempt);
     }
     await this.#release(attempt);
+    attempt.copied.resolve();
   }
 
   /** Appends a snapshot, and returns the offset of its last piece. */
@@ -194,6 +213,8 @@ export class StateSaver {
       attempt.incompleteBytes += chunk.length;
       return writer.write(chunk);
     });
+    // After an abort, chunks may be missing, and `writer.end` throws.
+    attempt.copied.resolve();
     observer?.saved?.(this.#observed(facts, observed));
 
     const lastOffset = await writer.end(facts);

@@ -13,6 +13,7 @@ describe("A snapshot in chunks", () => {
 
     const state = await start(
       journal({
+        freezesSnapshot: true,
         async *snapshot() {
           const frozen = Buffer.from(JSON.stringify(this.values));
           const chunk = Buffer.alloc(700);
@@ -63,6 +64,7 @@ describe("A snapshot in chunks", () => {
     const faults = [fault];
     const state = await start(
       journal({
+        freezesSnapshot: true,
         async *snapshot() {
           yield Buffer.from("[]");
           for (const next of faults.splice(0)) yield (await next()) as never;

@@ -14,7 +14,7 @@ export const NOT_DETERMINISTIC =
   "apply() may depend only on the state and the record: put random numbers and times in the record";
 const INCOMPLETE = "snapshot() must save every field, and restore() must replace the whole state";
 const NOT_FROZEN =
-  "snapshot() reads the live state: it must freeze or copy the state before its first chunk";
+  "snapshot() reads the live state: with freezesSnapshot, it must copy it before its first chunk";
 const SHARED = "the option stateMachine must return a separate state for each name";
 
 /**
@@ -75,13 +75,14 @@ export class StateTrial {
   /** Takes a snapshot. `meanwhile` runs when a node would go on applying. */
   async #snapshot(meanwhile?: () => unknown): Promise<Buffer> {
     const chunks = await this.#original.snapshot();
-    await meanwhile?.();
+    if (chunks.isFrozen) await meanwhile?.();
     const copies: Uint8Array[] = [];
     for (let chunk = await chunks.next(); chunk !== undefined; chunk = await chunks.next()) {
       copies.push(chunk.slice());
       this.rehearsedBytes += chunk.length;
     }
     await chunks.close();
+    if (!chunks.isFrozen) await meanwhile?.();
     return Buffer.concat(copies);
   }
 

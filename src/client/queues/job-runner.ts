@@ -2,11 +2,12 @@ import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { joinedWithin } from "../../common/job-error.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
+import { lostFields } from "../../wire/records/place-fields.ts";
 import { kindOf } from "../producer/append-arguments.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import type { DeadLetters } from "./dead-letters.ts";
 import { DecodedJob, type HeldJob, type Job } from "./job.ts";
-import { verdictOf } from "./job-verdicts.ts";
+import { GiveUp, verdictOf } from "./job-verdicts.ts";
 import { inOwnContext } from "../own-context.ts";
 import type { WorkOptions } from "./queue-options.ts";
 import { type Codec, codecs, encodeInputs, plainOr } from "../record.ts";
@@ -16,12 +17,13 @@ interface RunnerSettings<V> extends Pick<WorkOptions, "onFailure" | "onNotice"> 
   readonly queue: string;
   readonly handler: (job: Job<V>) => unknown;
   readonly codec: Codec<V> | undefined;
-  /** False if the queue has no source. What the handler returns is then ignored. */
+  /** False if the queue has no source. Its handler must then return no records. */
   readonly hasResults: boolean;
   readonly deadLetters: DeadLetters | undefined;
 }
 
 const NO_RESULTS = new Uint8Array(0);
+const RECORD_FIELDS: ReadonlySet<string> = new Set(["key", "value", "headers", "createTime"]);
 
 /** Runs the program's code for the jobs of one worker, and turns what it does into outcomes. */
 export class JobRunner<V> {
@@ -97,10 +99,14 @@ export class JobRunner<V> {
     if (verdictOf(returned) !== undefined) throw returned as Error;
 
     if (!this.#settings.hasResults) {
-      if (looksLikeResults(returned)) {
-        this.#warn("results", "ignores the returned records, because the queue has no source.");
+      if (!Array.isArray(returned) || returned.length === 0 || !returned.every(isRecord)) {
+        return NO_RESULTS;
       }
-      return NO_RESULTS;
+      // Another attempt would repeat the handler's effects, and end in the same way.
+      throw new GiveUp(
+        "the handler returned records, which only a queue with a source can store: " +
+          "give the queue a source, or return nothing",
+      );
     }
 
     if (!Array.isArray(returned)) {
@@ -125,8 +131,12 @@ export class JobRunner<V> {
   }
 }
 
-/** The entries of `Promise.allSettled` also have a `value`, but they are not records. */
-function looksLikeResults(returned: unknown): boolean {
-  const first: object = Object(Array.isArray(returned) ? returned[0] : undefined);
-  return "value" in first && !("status" in first);
+/**
+ * A handler may return whatever its last call did. Rows and the entries of `Promise.allSettled` can
+ * have a `value` too, but their other fields show that they are not records.
+ */
+function isRecord(item: unknown): boolean {
+  const fields: object = Object(item);
+  const others = Object.keys(fields).filter((name) => !RECORD_FIELDS.has(name));
+  return "value" in fields && lostFields(others, false, undefined).length === 0;
 }

@@ -5,6 +5,7 @@ import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/
 import { classOf, isBytes, isDate, isPromise, messageOf } from "../common/realms.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { frameBatch } from "../wire/records/frame-records.ts";
+import { exactHeaders, readHeaders } from "../wire/records/header-map.ts";
 import { fieldsText, lostFields } from "../wire/records/place-fields.ts";
 import {
   type BatchRecord,
@@ -39,7 +40,10 @@ export interface LogRecord<V = Uint8Array> {
   readonly key: string | Uint8Array | null;
   /** The value, or `null` for a tombstone. */
   readonly value: V | null;
-  /** The headers, with values decoded as UTF-8. If two have the same name, the last one wins. */
+  /**
+   * The headers, with values decoded as UTF-8. If two have the same name, the last one wins. An
+   * append that is given this map stores the original bytes, and the repeated names.
+   */
   readonly headers: ReadonlyMap<string, string>;
   /** The producer that appended the record, if any. `sequence` is the sequence of this record. */
   readonly producer: ProducerStamp | undefined;
@@ -244,16 +248,16 @@ function wireHeaders(headers: unknown): readonly RecordHeader[] {
     throw invalid(`the headers are ${kindOf(headers)}`, hint);
   }
 
-  const pairs: unknown[] =
-    Symbol.iterator in headers ? [...(headers as Iterable<unknown>)] : Object.entries(headers);
-  return pairs.map((pair) => {
+  const encoded = (pair: unknown): RecordHeader => {
     const [name, value] = Array.isArray(pair) ? (pair as unknown[]) : [];
     if (typeof name !== "string") throw invalid("the name of a header is not a string", hint);
     return {
       name: wellFormed(name, "the name of a header"),
       value: bytesOf(value, `the header "${name}"`),
     };
-  });
+  };
+  if (!(Symbol.iterator in headers)) return Object.entries(headers).map(encoded);
+  return exactHeaders(headers, encoded) ?? [...(headers as Iterable<unknown>)].map(encoded);
 }
 
 /**
@@ -266,7 +270,6 @@ export function addRecords<V>(
   frame: Frame,
   { from, to }: { readonly from: number; readonly to: number },
   codec: Codec<V>,
-  headersOf: typeof readHeaders = readHeaders,
 ): void {
   const { header } = frame;
   const batch = frameBatch(frame);
@@ -283,7 +286,7 @@ export function addRecords<V>(
       timestamp: header.timestamp,
       key: key === undefined ? null : readKey(key),
       value: value === undefined ? null : decode(value, codec, header.baseOffset + i),
-      headers: headersOf(headers),
+      headers: readHeaders(headers),
       producer: producer === undefined ? undefined : advance(producer, i),
     };
     records.push(createTime === undefined ? record : Object.assign(record, { createTime }));
@@ -306,12 +309,6 @@ export function readKey(key: Uint8Array): string | Uint8Array {
   const text = utf8(key);
   // Invalid bytes become U+FFFD, which is also a valid character.
   return text.includes("\uFFFD") && Buffer.compare(Buffer.from(text), key) !== 0 ? key : text;
-}
-
-export function readHeaders(headers: readonly RecordHeader[]): ReadonlyMap<string, string> {
-  const byName = new Map<string, string>();
-  for (const { name, value } of headers) byName.set(name, utf8(value));
-  return byName;
 }
 
 function utf8(bytes: Uint8Array): string {

@@ -5,7 +5,8 @@ import type {
   JobOutcome,
   LogRecord as WireRecord,
 } from "../../wire/messages/log-messages.ts";
-import { type Codec, decode, type LogRecord, readHeaders, readKey } from "../record.ts";
+import { readHeaders } from "../../wire/records/header-map.ts";
+import { type Codec, decode, type LogRecord, readKey } from "../record.ts";
 
 /** A record that a queue has given to a worker. */
 export interface Job<V = Uint8Array> extends LogRecord<V> {

@@ -12,7 +12,7 @@ import { RUN_AT_HEADER } from "../../common/run-at.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
 import type { QueueInfo } from "../../wire/answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
-import type { RecordHeader } from "../../wire/records/record-batch.ts";
+import { headersToStore } from "../../wire/records/header-map.ts";
 import { kindOf } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
@@ -26,7 +26,7 @@ import { isTransient } from "../connection/retries.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { LogProducer } from "../producer/producer.ts";
 import { checkFrom, type From, FROM_NAMES, startOffset } from "../reading/read-options.ts";
-import { type AppendInput, type LogRecord, readHeaders } from "../record.ts";
+import type { AppendInput, LogRecord } from "../record.ts";
 import { TailIterator } from "../reading/tail.ts";
 
 /** The options of `redriveQueue`. `timeoutMs` limits each request, and not the whole call. */
@@ -246,12 +246,7 @@ export class Redrive {
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
 
-    const tail = new TailIterator<Uint8Array>(context, {
-      from: { offset },
-      to,
-      signal,
-      headersOf: (stored) => new ExactHeaders(stored),
-    });
+    const tail = new TailIterator<Uint8Array>(context, { from: { offset }, to, signal });
     const batches = tail.batches({ maxRecords: LETTERS_AT_ONCE });
 
     try {
@@ -296,24 +291,11 @@ export class Redrive {
 }
 
 /**
- * A map of a record's decoded headers. It also keeps the headers as they were stored, with their
- * exact bytes and any repeated names.
- */
-class ExactHeaders extends Map<string, string> {
-  readonly stored: readonly RecordHeader[];
-
-  constructor(stored: readonly RecordHeader[]) {
-    super(readHeaders(stored));
-    this.stored = stored;
-  }
-}
-
-/**
  * Rebuilds the original job from its dead letter. The job's scheduled time is dropped, so that the
  * job runs at once.
  */
 function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint8Array> {
-  const { stored } = headers as ExactHeaders;
+  const stored = headersToStore(headers);
   // A dead letter has the job's original headers, followed by those that Balsa added. The first
   // added header is named `balsa-log`. It and all later headers are dropped.
   const own = stored.findLastIndex(({ name }) => name === "balsa-log");

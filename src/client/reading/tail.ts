@@ -36,14 +36,7 @@ import {
   timeOf,
 } from "./read-options.ts";
 import type { ReadSlot } from "./read-window.ts";
-import {
-  addRecords,
-  type Codec,
-  codecs,
-  decodeInPlace,
-  type LogRecord,
-  type readHeaders,
-} from "../record.ts";
+import { addRecords, type Codec, codecs, decodeInPlace, type LogRecord } from "../record.ts";
 import { Retries } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 
@@ -69,8 +62,6 @@ export interface InnerTailOptions<V> extends TailOptions<V> {
    * that waits for a round trip in each iteration falls behind a producer of small batches.
    */
   readonly joinsMessages?: boolean | undefined;
-  /** Decodes the headers of each record. */
-  readonly headersOf?: typeof readHeaders | undefined;
 }
 
 /**
@@ -579,7 +570,7 @@ export class TailIterator<V> implements Tail<V> {
 
       if (timestamp >= (this.#startMs ?? 0)) this.#startMs = undefined;
       if (this.#startMs === undefined) {
-        addRecords(records, frame, { from: position, to }, codecs.bytes, this.#options.headersOf);
+        addRecords(records, frame, { from: position, to }, codecs.bytes);
       }
       position = baseOffset + recordCount;
     }

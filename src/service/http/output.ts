@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
+import { readHeaders } from "../../wire/records/header-map.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import { EVENTS_TYPE, LINES_TYPE } from "./headers.ts";
 import { closeAfter } from "./persistence.ts";
@@ -193,7 +194,7 @@ function printed(record: LogRecord) {
     ...record,
     key: key === undefined ? null : key,
     value: value === undefined ? null : value,
-    headers: new Map(headers.map((header) => [header.name, Buffer.from(header.value).toString()])),
+    headers: readHeaders(headers),
     producer: id === 0 ? undefined : { id, epoch: producerEpoch, sequence: producerSequence },
   };
 }

@@ -2,9 +2,10 @@ import { isUtf8 } from "node:buffer";
 import { LogError } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { isCreateTime } from "./create-time.ts";
+import { withStored } from "./header-map.ts";
 import { isDeeperThan, MAX_JSON_DEPTH, type Member, membersOf } from "./json-members.ts";
 import { fieldsText, lostFields } from "./place-fields.ts";
-import { hasLoneSurrogate } from "./record-batch.ts";
+import { hasLoneSurrogate, type RecordHeader } from "./record-batch.ts";
 import type { RecordInput } from "./record-lines.ts";
 import { beginsLikeGzip } from "./input-encoding.ts";
 
@@ -67,6 +68,9 @@ export class JsonRecords {
       value: value === "null" ? undefined : (this.#bytes("value", value) ?? Buffer.from(value)),
       headers: this.#headers(fields.get("headers") ?? "null"),
     };
+
+    const exact = fields.get("exactHeaders") ?? "null";
+    if (exact !== "null" && record.headers) withStored(record.headers, this.#exactHeaders(exact));
 
     const type: unknown = JSON.parse(others.get("type") ?? "null");
     const lost = lostFields([...others.keys()], fields.has("key"), type);
@@ -176,6 +180,17 @@ export class JsonRecords {
     return headers.size === 0 ? undefined : headers;
   }
 
+  /** Reads what `recordJson` adds if "headers" cannot show a binary value or a repeated name. */
+  #exactHeaders(source: string): RecordHeader[] {
+    const pairs: unknown = JSON.parse(source);
+    return (Array.isArray(pairs) ? (pairs as unknown[]) : [undefined]).map((pair) => {
+      const [name, given = null] = Array.isArray(pair) ? (pair as unknown[]) : [];
+      const value = this.#bytes("header", JSON.stringify(given));
+      if (typeof name === "string" && value !== undefined) return { name, value };
+      throw this.#refusal('has "exactHeaders" that are not pairs of a name and a value');
+    });
+  }
+
   #wellFormed(field: string, text: string): string {
     if (hasLoneSurrogate(text)) throw this.#refusal(`has half of a surrogate pair in a ${field}`);
     return text;
@@ -201,7 +216,7 @@ export class JsonRecords {
  */
 function isStored(name: string, source: string): boolean {
   if (name === "createTime") return isCreateTime(Number(source));
-  return name === "key" || name === "value" || name === "headers";
+  return name === "key" || name === "value" || name === "headers" || name === "exactHeaders";
 }
 
 function textOf(source: string): string {

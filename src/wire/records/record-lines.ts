@@ -1,5 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import type { ProducerStamp } from "../../common/frame.ts";
+import { exactHeaders, headersToStore } from "./header-map.ts";
 import type { BatchRecord } from "./record-batch.ts";
 
 /** This file converts records to the lines of text that the command line and HTTP use. */
@@ -33,6 +34,7 @@ export function recordJson(record: PrintedRecord) {
     value: value === null ? null : bytesJson(value),
     // JSON leaves out the fields that are undefined.
     headers: headers.size === 0 ? undefined : Object.fromEntries(headers),
+    exactHeaders: exactHeaders(headers)?.map((one) => [one.name, bytesJson(one.value)] as const),
     producer,
   };
 }
@@ -54,9 +56,5 @@ const NO_HEADERS: BatchRecord["headers"] = [];
 
 export function batchRecordOf({ key, value, headers, createTime }: RecordInput): BatchRecord {
   if (headers === undefined) return { key, value, headers: NO_HEADERS, createTime };
-  const written = [...headers].map(([name, text]) => ({
-    name,
-    value: Buffer.from(text),
-  }));
-  return { key, value, headers: written, createTime };
+  return { key, value, headers: headersToStore(headers), createTime };
 }

@@ -69,14 +69,26 @@ export async function readPage(
   share: ReaderShare,
 ): Promise<SizedResponse<ReadResponse>> {
   const consistency = readConsistency(request.consistency);
-  const from = request.fromOffset as Offset;
+  let from = request.fromOffset as Offset;
   // Each answer costs its caller a round trip, so it keeps its size while memory is scarce.
   const maxBytes = readBytes(request.maxBytes);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
 
   const { reader } = log.replica();
   const options = { signal, minHighWatermark, takeTurn: () => readers.beginRead(share) };
-  const answer = await reader.read(from, maxBytes, consistency, options);
+  const readFrom = async (wanted: Consistency): Promise<ReadAnswer> => {
+    try {
+      return await reader.read(from, maxBytes, wanted, options);
+    } catch (thrown) {
+      const { code, logStartOffset = 0 } = LogError.from(thrown);
+      if (!request.skipTrimmed || code !== "OFFSET_TRIMMED" || logStartOffset <= from) throw thrown;
+      readers.endRead(share);
+      from = reader.logStartOffset;
+      // The first attempt has already waited until this node is up to date.
+      return readFrom("local");
+    }
+  };
+  const answer = await readFrom(consistency);
   share.holdRead(answer.run.byteLength);
   readers.endRead(share);
 
@@ -162,9 +174,9 @@ export async function offsets(
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
   const { queues, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
-  const { logStartOffset, highWatermark, term } = ends;
+  const { logStartOffset, highWatermark, term, compactedTo = 0 } = ends;
 
-  let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
+  let answer: OffsetsResponse = { logStartOffset, highWatermark, term, compactedTo };
   if (request.withTime === true) answer = { ...answer, nowMs: queues.logTimeMs() };
   if (request.lastOfKey) {
     const { key, count, beforeOffset = highWatermark } = request.lastOfKey;

@@ -9,6 +9,13 @@ export type ReadFrom =
   | { readonly last: number }
   | { readonly timestamp: number };
 
+/** The flags `-N` count offsets, as those of kcat do, whereas a program's `last` counts records. */
+export const IN_OFFSETS = Symbol("inOffsets");
+
+export function lastOffsets(last: number): { readonly last: number } {
+  return Object.defineProperty({ last }, IN_OFFSETS, { value: true });
+}
+
 /** Where a read ends: before an offset, or before the first record at or after a time. */
 export type ReadUntil = { readonly offset: number } | { readonly timestamp: number };
 
@@ -89,7 +96,7 @@ export function readFromIn(text: string): ReadFrom | undefined {
   if (Number.isSafeInteger(number)) {
     if (sign === "@") return { timestamp: number < LEAST_MS ? number * 1000 : number };
     if (sign === "") return { offset: number };
-    return number === 0 ? "end" : { last: number };
+    return number === 0 ? "end" : lastOffsets(number);
   }
   const timestamp = /^@\d{4}-/.test(text) ? Date.parse(text.slice(1)) : Number.NaN;
   return timestamp >= 0 && !hasImpossibleDay(text) ? { timestamp } : undefined;

@@ -127,7 +127,7 @@ describe("Offsets", () => {
     await append(cluster, "a", "b");
     const consistency = "CONSISTENCY_LINEARIZABLE";
     const answer = answerOf(await log.call("Offsets", { consistency }));
-    expect(answer).toEqual({ logStartOffset: 0, highWatermark: 2, term: 1 });
+    expect(answer).toEqual({ logStartOffset: 0, highWatermark: 2, term: 1, compactedTo: 0 });
     answerOf(await log.call("Offsets", { consistency: "CONSISTENCY_LOCAL" }));
     expect(cluster.node("n1").reads).toEqual(["linearizable", "local"]);
   });

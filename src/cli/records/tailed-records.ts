@@ -1,6 +1,6 @@
 import type { BalsaLog, LogRecord, TailOptions } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
+import { lastOffsets, type ReadFrom, type ReadUntil } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 
 /** The flags of `balsa tail` that select its records. */
@@ -96,7 +96,7 @@ async function newest(
 /** A read fails as a whole, but a tail still delivers the records before a corrupt one. */
 function despiteCorruption(thrown: unknown): Beginning {
   if (LogError.from(thrown).code !== "CORRUPT") throw thrown;
-  return { first: [], from: { last: DEFAULT_RECORDS } };
+  return { first: [], from: lastOffsets(DEFAULT_RECORDS) };
 }
 
 /** Returns `to`, or the present end of the log if that comes first. */

@@ -7,7 +7,8 @@ import { checkSeekIsGiven } from "../producer/append-arguments.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
 import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { sourceContext, storedSource } from "../groups/group-source.ts";
-import { checkFrom, type From, startOffset } from "../reading/read-options.ts";
+import { checkFrom, type From } from "../reading/read-options.ts";
+import { startOffset } from "../reading/tail.ts";
 import { atConfirmedLeader } from "./member-calls.ts";
 
 export interface NamedProducer {

@@ -6,7 +6,8 @@ import type { GroupOpened } from "../../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "../producer/append-stream.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import { MemberStream } from "./member-stream.ts";
-import { type From, startOffset } from "../reading/read-options.ts";
+import type { From } from "../reading/read-options.ts";
+import { startOffset } from "../reading/tail.ts";
 import { Retries, SETTLED_MS } from "../connection/retries.ts";
 
 export interface MemberSettings {

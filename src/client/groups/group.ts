@@ -45,7 +45,7 @@ import {
   plainOr,
 } from "../record.ts";
 import { interruptible } from "../reading/interruptible.ts";
-import { TailIterator } from "../reading/tail.ts";
+import { startOffset, TailIterator } from "../reading/tail.ts";
 import {
   type BatchesOptions,
   checkBatchesOptions,
@@ -56,7 +56,6 @@ import {
   keyFilter,
   READ_OPTIONS,
   type ReadOptions,
-  startOffset,
 } from "../reading/read-options.ts";
 import { abandonedCallError, isFinal, isTransient, Retries } from "../connection/retries.ts";
 

@@ -25,9 +25,9 @@ import {
 import { isTransient } from "../connection/retries.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { LogProducer } from "../producer/producer.ts";
-import { checkFrom, type From, FROM_NAMES, startOffset } from "../reading/read-options.ts";
+import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";
 import type { AppendInput, LogRecord } from "../record.ts";
-import { TailIterator } from "../reading/tail.ts";
+import { startOffset, TailIterator } from "../reading/tail.ts";
 
 /** The options of `redriveQueue`. `timeoutMs` limits each request, and not the whole call. */
 export interface RedriveOptions extends CallOptions {

@@ -3,6 +3,7 @@ import { timeText } from "../../common/event-text.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import { isBytes, isDate } from "../../common/realms.ts";
 import type { OffsetsResponse } from "../../wire/messages/log-messages.ts";
+import { IN_OFFSETS } from "../../wire/read-from.ts";
 import { checkCodec, kindOf, shownOption } from "../producer/append-arguments.ts";
 import {
   CALL_OPTIONS,
@@ -19,7 +20,7 @@ import {
 import { type Codec, type LogRecord, readKey } from "../record.ts";
 
 /**
- * Where a tail begins. `last` is a number of offsets before the end, and `timestamp` is a Date or
+ * Where a tail begins. `last` is a number of records before the end, and `timestamp` is a Date or
  * milliseconds since 1970.
  */
 export type From =
@@ -55,8 +56,8 @@ export interface ReadOptions<V = Uint8Array> {
 export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
   /**
    * Where the tail begins. Default `start`. If it is a time in the future, the tail waits for the
-   * first record at or after that time. `{ lastOfKey: n }` begins with the newest n records that
-   * match the option `key` and come before the option `to`.
+   * first record at or after that time. `{ last: n }` begins with the newest n records that
+   * match the options `key` and `keyPrefix`, and come before the option `to`.
    */
   readonly from?: From | { readonly lastOfKey: number } | undefined;
   /**
@@ -228,6 +229,13 @@ export function isLastOfKey(from: TailOptions["from"]): from is { readonly lastO
   return "lastOfKey" in from && !Object.keys(FROM_NAMES).some((name) => name in from);
 }
 
+/** Returns how many of the newest records `from` asks for, if it counts records. */
+export function lastRecordsIn(from: TailOptions["from"]): number | undefined {
+  if (isLastOfKey(from)) return from.lastOfKey;
+  if (typeof from !== "object" || "offset" in from || IN_OFFSETS in from) return undefined;
+  return "last" in from ? from.last : undefined;
+}
+
 /** Returns the time that `from` or `to` names, in milliseconds since 1970. */
 export function timeOf(place: TailOptions["from" | "to"]): number | undefined {
   if (typeof place !== "object" || "offset" in place || "last" in place) return undefined;
@@ -355,7 +363,7 @@ const MAX_AHEAD_MS = 60_000;
  * begins. If the conversion needs the log's offsets, they are fetched with a linearizable read.
  * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
  */
-export function startOffset(
+export function lookUpOffset(
   context: ClientContext,
   from: From,
   options?: CallOptions,

@@ -100,9 +100,21 @@ export class RecordReader {
     this.#ends = ends;
 
     const bounds = { start: ends.logStartOffset, end: Math.min(before, ends.highWatermark) };
-    return newestRecords(bounds, count, (from, to, most) =>
-      requests.records(from, most, codecs.bytes, to),
+    let start = bounds.start;
+    const page = await newestRecords(bounds, count, (from, to, most) =>
+      requests.records(from, most, codecs.bytes, to).catch((thrown: unknown) => {
+        start = newStart(thrown, from);
+        throw thrown;
+      }),
     );
+    // A trim has taken a part of the page, and newer records may have taken its place.
+    const isOvertaken = position === "end" && page.length < count && start > bounds.start;
+    if (!isOvertaken) return page;
+    return requests.newestFrom(start, count).catch((thrown: unknown) => {
+      // An older node cannot skip. What is left of the page is still better than an error.
+      if (page.length === 0 || LogError.from(thrown).code !== "OFFSET_TRIMMED") throw thrown;
+      return page;
+    });
   }
 }
 

@@ -12,7 +12,7 @@ import {
   type ClientContext,
   recordLogEnd,
 } from "../connection/calls.ts";
-import { addRecords, type Codec, type LogRecord } from "../record.ts";
+import { addRecords, type Codec, codecs, type LogRecord } from "../record.ts";
 import { DEFAULT_MAX_BYTES, refuseHole, type TailOptions } from "./read-options.ts";
 import type { StreamedCalls } from "./streamed-calls.ts";
 
@@ -98,9 +98,30 @@ export class ReadRequests {
     return records;
   }
 
+  /**
+   * Returns the newest `count` records from the offset `from` on, newest first. The node passes
+   * trimmed offsets itself, because the start may move during each round trip.
+   */
+  async newestFrom(from: number, count: number): Promise<LogRecord[]> {
+    let records: LogRecord[] = [];
+    for (let position = from, end = Infinity; position < end; ) {
+      const range = { fromOffset: position, maxBytes: DEFAULT_MAX_BYTES, skipTrimmed: true };
+      const answer = await this.#read(range, Infinity);
+      if (answer === undefined) break;
+
+      const isSkipped = answer.logStartOffset > position;
+      records = isSkipped ? [] : records.slice(-count);
+      end = Math.min(isSkipped ? Infinity : end, answer.highWatermark);
+      position = Math.max(position, answer.logStartOffset);
+      addAnswer(records, answer, { from: position, to: Infinity }, Infinity, codecs.bytes);
+      position = answer.nextOffset;
+    }
+    return records.slice(-count).toReversed();
+  }
+
   /** Resolves with undefined if the log ends before the range. */
   async #read(
-    range: Pick<ReadRequest, "fromOffset" | "maxRecords" | "maxBytes">,
+    range: Pick<ReadRequest, "fromOffset" | "maxRecords" | "maxBytes" | "skipTrimmed">,
     to: number,
   ): Promise<ReadResponse | undefined> {
     const request: ReadRequest = {

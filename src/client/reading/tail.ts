@@ -26,10 +26,13 @@ import {
   checkBatchesOptions,
   checkTailOptions,
   DEFAULT_MAX_BYTES,
+  type From,
   hasRecordAt,
   isLastOfKey,
   type KeyFilter,
   keyFilter,
+  lastRecordsIn,
+  lookUpOffset,
   offsetOf,
   refuseHole,
   type TailOptions,
@@ -583,7 +586,8 @@ export class TailIterator<V> implements Tail<V> {
   async #lookUp(options: CallOptions): Promise<void> {
     const { from = "start", needsDeletions, to } = this.#options;
     if (this.#isHistory) this.#position ??= 0;
-    if (!isLastOfKey(from)) {
+    const last = lastRecordsIn(from);
+    if (last === undefined && !isLastOfKey(from)) {
       this.#position ??= await offsetOf(from, (atTimestamp) =>
         this.#offsets(options, { atTimestamp, needsDeletions }),
       );
@@ -591,11 +595,52 @@ export class TailIterator<V> implements Tail<V> {
 
     if (typeof to === "number") this.#end ??= to;
     else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);
-    else if (to === "end" && (this.#keys?.key === undefined || isLastOfKey(from))) {
+    else if (to === "end" && (this.#keys?.key === undefined || last !== undefined)) {
       this.#end ??= (await this.#offsets(options)).highWatermark;
     }
 
-    if (isLastOfKey(from)) this.#position ??= await this.#startOfLast(from.lastOfKey, options);
+    if (last === undefined) return;
+    this.#position ??= await (this.#keys?.key === undefined
+      ? this.#startOfNewest(last, options)
+      : this.#startOfLast(last, options));
+  }
+
+  /**
+   * Returns the offset of the oldest of the newest `wanted` records. Where offsets may have no
+   * wanted record, it counts in ever wider windows.
+   */
+  async #startOfNewest(wanted: number, { signal }: CallOptions): Promise<number> {
+    const { consistency, keyPrefix, session } = this.#options;
+    const ends = await this.#offsets({ signal });
+    const { compactedTo = 0, highWatermark, logStartOffset } = ends;
+    const end = Math.max(logStartOffset, Math.min(this.#end ?? Infinity, highWatermark));
+    const gapsTo = keyPrefix ? end : Math.min(end, compactedTo);
+
+    let to = Math.max(logStartOffset, gapsTo, end - wanted);
+    let left = wanted - (end - to);
+    for (let width = Math.max(left, 64); left > 0 && to > logStartOffset; width *= 4) {
+      const offset = Math.max(logStartOffset, to - width);
+      const window = { from: { offset }, to, onTrimmed: "skip-to-start", signal } as const;
+      const tail = new TailIterator(this.#context, { ...window, consistency, keyPrefix, session });
+      let found: number[] = [];
+      for await (const batch of tail.batches()) {
+        for (const record of batch) found.push(record.offset);
+        if (found.length > 2 * left) found = found.slice(-left);
+      }
+      if (found.length >= left) return found.at(-left) as number;
+      left -= found.length;
+      to = offset;
+    }
+    return to;
+  }
+
+  /** Returns the offset at which a tail would begin, without reading from there. */
+  static async startOf(context: ClientContext, from: From, limit: CallOptions): Promise<number> {
+    const { signal, timeoutMs } = limit;
+    const tail = new TailIterator(context, { from, signal, timeoutMs });
+    using scope = tail.#openScope();
+    await tail.#lookUp({ signal: scope.signal });
+    return tail.#position ?? 0;
   }
 
   /**
@@ -642,6 +687,16 @@ export class TailIterator<V> implements Tail<V> {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
     recordLogEnd(this.#context, highWatermark);
   }
+}
+
+/** Converts `from` to the offset at which a new consumer group or queue begins. */
+export function startOffset(
+  context: ClientContext,
+  from: From,
+  options: CallOptions = {},
+): Promise<number> {
+  if (lastRecordsIn(from) === undefined) return lookUpOffset(context, from, options);
+  return TailIterator.startOf(context, from, options);
 }
 
 function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {

@@ -747,6 +747,11 @@ export interface ReadRequest {
   readonly minHighWatermark?: number | undefined;
   /** If this is above 0, the answer has at most this many records. An older node ignores it. */
   readonly maxRecords?: number | undefined;
+  /**
+   * If true, and from_offset is trimmed, the node reads from log_start_offset. An older node
+   * ignores it.
+   */
+  readonly skipTrimmed?: boolean | undefined;
 }
 
 export interface ReadResponse {
@@ -923,6 +928,8 @@ export interface OffsetsResponse {
   readonly nowMs?: number | undefined;
   /** With offset_at_timestamp: the index of the entry from which timestamps never decrease. */
   readonly periodIndex?: number | undefined;
+  /** Offsets below this one may have no record. An older node does not set it. */
+  readonly compactedTo?: number | undefined;
 }
 
 export interface LocateRequest {

@@ -114,6 +114,7 @@ export class LogReader {
       logStartOffset,
       highWatermark: this.#context.state.highWatermark,
       term: this.#context.leader.term,
+      compactedTo: this.#source.compactedTo,
     };
   }
 

@@ -111,6 +111,8 @@ export interface LogOffsets {
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;
   readonly term: Term;
+  /** Offsets below this one are compacted and may have holes. */
+  readonly compactedTo?: Offset;
 }
 
 export interface ReadAnswer {

@@ -1,8 +1,13 @@
-import type { LogSettings } from "../../client/index.ts";
+import type { Log, LogSettings } from "../../client/index.ts";
 import { type LogIndex, LogIndex as Index, type Offset } from "../../common/brand.ts";
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
-import { bytesOf, decideRetention } from "../../runtime/replica/truncation/retention.ts";
+import {
+  bytesOf,
+  decideRetention,
+  type RetentionInput,
+} from "../../runtime/replica/truncation/retention.ts";
 import type { SegmentStatus } from "../../storage/types.ts";
+import { inOnePartition } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -62,7 +67,12 @@ export const retention = defineCommand({
       retentionMs: retentionMs ?? current.retentionMs,
     };
 
-    const rows = dryRun ? expiredNow(withAges(segments, current), settings) : segments.map(rowOf);
+    const youngFrom = dryRun
+      ? await withLog(inOnePartition(args), (log) => firstYoung(log, settings))
+      : 0;
+    const rows = dryRun
+      ? expiredNow(withAges(segments, current), settings, youngFrom)
+      : segments.map(rowOf);
     await printRows(writeOut, rows, [
       { header: "BASE", align: "right", value: ({ baseOffset }) => baseOffset },
       { header: "NEXT", align: "right", value: ({ nextOffset }) => nextOffset },
@@ -89,6 +99,14 @@ function rowOf(segment: SegmentView) {
   return { baseOffset, nextOffset, bytes, state, reason, explanation, goesAt };
 }
 
+async function firstYoung(log: Log, { retentionMs }: LogSettings): Promise<number> {
+  if (typeof retentionMs !== "number" || retentionMs > Date.now() / 2) return 0;
+  // This tail yields no record. It only looks up the offset of the time.
+  const empty = log.tail({ from: { timestamp: Date.now() - retentionMs }, to: 0 });
+  await empty[Symbol.asyncIterator]().next();
+  return empty.position ?? 0;
+}
+
 /** Replaces each last timestamp with the time from which the node counts the segment's age. */
 function withAges(
   segments: readonly SegmentView[],
@@ -103,8 +121,13 @@ function withAges(
 /**
  * Returns the segments that would be deleted with these settings. It uses the same function as the
  * nodes.
+ * @param youngFrom the offset of the first record that is younger than `retention.ms`
  */
-function expiredNow(segments: readonly SegmentView[], settings: LogSettings): readonly Row[] {
+function expiredNow(
+  segments: readonly SegmentView[],
+  settings: LogSettings,
+  youngFrom: number,
+): readonly Row[] {
   const compacted = segments.filter(({ state }) => state === "compacted");
   const remote = segments.filter(({ state }) => state === "remote");
   const local = segments.filter((one) => !compacted.includes(one) && !remote.includes(one));
@@ -115,7 +138,7 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
   )?.baseOffset;
   const sizes = new Map(segments.map(({ file, unprocessedBytes }) => [file, unprocessedBytes]));
 
-  const { expired } = decideRetention({
+  const input: RetentionInput = {
     settings: settingsFrom(({ name }) => settings[name] ?? undefined),
     segments: local as unknown as SegmentStatus[],
     remote: remote as unknown as SegmentStatus[],
@@ -123,14 +146,20 @@ function expiredNow(segments: readonly SegmentView[], settings: LogSettings): re
     compactedTo: (compacted.at(-1)?.lastIndex ?? 0) as LogIndex,
     snapshotMark: { index: last, timestamp: 0 },
     periods: [],
-    minAgeMs: () => undefined,
+    // Later entries without records, such as a group's commits, do not keep a segment.
+    minAgeMs: (at) => (at < youngFrom ? (settings.retentionMs ?? undefined) : undefined),
     logStartOffset: 0 as Offset,
     appliedIndex: last,
     nowMs: Date.now(),
     followers: [],
     unprocessed: () => (offset === undefined ? undefined : { offset, by: "unknown" }),
     recordBytes: ({ file }) => sizes.get(file),
-  });
+  };
+
+  // The leader seals an active segment that is too old, and decides again a moment later.
+  const sealed = input.segments.map((one) => ({ ...one, state: "sealed" as const }));
+  const rolls = decideRetention(input).roll !== undefined;
+  const { expired } = decideRetention(rolls ? { ...input, segments: sealed } : input);
 
   return expired.map(({ segment, why }) => ({
     ...rowOf(segment),

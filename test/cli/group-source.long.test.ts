@@ -72,7 +72,7 @@ describe("a group with a source", () => {
     );
     expect(await lagSeries()).toEqual([expect.stringMatching(/log="bills".*"billing"\} 2$/)]);
     expect(await group("seek", "billing", "--to", "5")).toContain("the log ends at offset 3");
-    await group("seek", "audit", "--source", "orders", "--to", "-1");
+    await group("seek", "audit", "--create", "--source", "orders", "--to", "-1");
     expect(await group("describe", "audit")).toMatch(/source +orders\nnext offset +2\nlag +1\n/);
   });
 

@@ -60,7 +60,7 @@ describe("a group", () => {
   });
 
   it("causes a warning only when it is moved beyond the end of the log", async () => {
-    const seek = (to: string) => node.balsa(["group", "seek", "audit", "--to", to]);
+    const seek = (to: string) => node.balsa(["group", "seek", "audit", "--create", "--to", to]);
     const { code, stderr } = await seek("20");
     expect(code).toBe(0);
     expect(stderr).toContain("warning: the log ends at offset 4, so audit will skip the next 16");
@@ -76,7 +76,7 @@ describe("records that a trim deleted before a group read them", () => {
     const log = ["--log", "events"];
     await stdoutOf("log", "create", read);
     await stdoutOf("append", "--log", read, "a", "b", "c", "d", "e");
-    await stdoutOf("group", "seek", read, "--to", "1", ...source, ...log);
+    await stdoutOf("group", "seek", read, "--create", "--to", "1", ...source, ...log);
     await stdoutOf("segments", "trim", "--before-offset", "4", "--yes", "--log", read);
     const groups = JSON.parse(await stdoutOf("group", "list", "--json", ...log)) as unknown;
     expect(groups).toContainEqual(expect.objectContaining({ name: read, lag: 1, lost: 3 }));

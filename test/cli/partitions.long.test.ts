@@ -39,7 +39,7 @@ describe("a log with partitions, whose name begins with a dash", () => {
   });
 
   it("moves a Kafka group in all partitions or in one, and adds up its lag", async () => {
-    await run("group seek g --kafka --topic=-t --to start");
+    await run("group seek g --create --kafka --topic=-t --to start");
     expect(await run("group list --log=-t")).toMatch(/\ng +0 +3 .* -t +kafka .* 3\n/);
     expect(await run("group seek g --kafka --to 1", 3)).toContain("an offset belongs to one");
     expect(await run("group seek g --kafka --log=-t --to end")).toContain("only in the first");
@@ -64,7 +64,7 @@ describe("a log with partitions, whose name begins with a dash", () => {
   });
 
   it("names the partitions in which a Kafka group has no position", async () => {
-    const moved = await run("group seek h --kafka --log=-t@0 --to 0");
+    const moved = await run("group seek h --create --kafka --log=-t@0 --to 0");
     expect(moved).toBe("h continues at offset 0 of -t@0\n");
     expect(await run("group list --log=-t")).toContain("h has no position in -t@1, -t@2, so");
   });

@@ -33,7 +33,8 @@ describe("Text with control characters", () => {
     expect(await printed("kv", "ls", "-v")).toBe(`${SHOWN}\t${SHOWN}\n`);
     const record = await printed("get", "0");
     expect(record.split(SHOWN)).toHaveLength(5);
-    expect(await printed("group", "seek", RAW, "--to", "0")).toContain(`${SHOWN} continues`);
+    const moved = await printed("group", "seek", RAW, "--create", "--to", "0");
+    expect(moved).toContain(`${SHOWN} continues`);
     expect((await printed("group", "list")).split("\n")[1]).toContain(SHOWN);
     expect(await printed("dump", "-r", single.dataDirectory)).toContain(`"value":"${SHOWN}"`);
     expect(await printed("group", "describe", "\u001B[2J")).toContain('no group "\\u001b[2J"');

@@ -218,7 +218,7 @@ describe("an operator", () => {
     await logWith("hooks", "a=1");
     await logWith("letters");
     await stdoutOf("queue work q --log hooks --max-attempts 1 --dead-letters letters -e -- false");
-    await stdoutOf("group seek audit --to end --log hooks");
+    await stdoutOf("group seek audit --create --to end --log hooks");
     await stdoutOf("queue pause q --log hooks");
     expect(await run("queue redrive q --log hooks")).toMatchObject({
       code: 3,

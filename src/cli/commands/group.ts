@@ -185,7 +185,7 @@ function descriptionOf(
 export const seek = defineCommand({
   details:
     "Its members begin again there. Records may be processed twice, or not at all: that is what\n" +
-    "this command is for. A group that is new is made.\n" +
+    "this command is for. A new group needs --create.\n" +
     "A Kafka group moves in all partitions of its only topic, or of --topic. With --log it\n" +
     "moves in one partition: `orders@0` is partition 0, and `orders@2` is partition 2.",
   positionals: groupPositional,
@@ -194,6 +194,7 @@ export const seek = defineCommand({
       required: true,
       describe: "The next record: start, end, N, -N (N offsets before the end) or @time",
     },
+    create: { type: "boolean", describe: "Make the group if it does not exist" },
     source: { describe: "The log that a new group reads, if not the one that has the group" },
     topic: {
       read: (text: string) => logNameIn("--topic", text),
@@ -206,7 +207,7 @@ export const seek = defineCommand({
     ["group seek billing --to start", "process everything again"],
     ["group seek billing --to @2026-01-31", "from a day on"],
     ["group seek billing --to end", "skip all that is there"],
-    ["group seek billing --log bills --source orders --to end", "a new group that reads orders"],
+    ["group seek new --create --log bills --source orders --to end", "a group that reads orders"],
     ["group seek billing --kafka --topic orders --to start", "a Kafka group, in all partitions"],
     ["group seek billing --kafka --log orders@2 --to 40", "in one partition"],
   ],
@@ -225,6 +226,7 @@ export const seek = defineCommand({
       const { group } = args;
       const isOffset = typeof from === "object" && "offset" in from;
       const name = printable(group);
+      if (!args.create) await requireGroup(kafka ? client : log, group, kafka);
 
       for (const given of kafka ? await partitionsToSeek(client, args, isOffset) : [args.source]) {
         const source = kafka && given !== undefined ? exactName(given) : given;
@@ -245,6 +247,20 @@ export const seek = defineCommand({
     });
   },
 });
+
+/** A seek of a misspelt name would make a new group, and leave the real one where it is. */
+async function requireGroup({ admin }: Log, group: string, kafka: boolean): Promise<void> {
+  const names = await admin.names();
+  const known = (kafka ? names.kafkaGroups : names.groups).map(({ name }) => name);
+  if (known.includes(group)) return;
+  const isOfKafka = names.kafkaGroups.some(({ name }) => name === group);
+  throw invalidValue(
+    "<group>",
+    `${kafka ? "there is no Kafka group" : "this log has no group"} ${printable(group)}`,
+    `${isOfKafka ? "--kafka moves the Kafka group" : "`balsa group list` shows the groups"}; ` +
+      "--create makes a new one",
+  );
+}
 
 interface SeekArguments extends LogArguments {
   readonly group: string;

@@ -70,6 +70,8 @@ describe("Kafka groups", () => {
     expect(lastIndex()).toBe(before);
     expect(await run(one.offsets())).toEqual({ default: 3, orders: 7 });
     await run(one.commit({ orders: -2 }));
+    expect(await run(one.offsets(["orders"]))).toEqual({ orders: 0 });
+    await run(one.commit({ orders: -1 }));
     expect(await run(one.offsets(["orders", "nowhere"]))).toEqual({ orders: -1, nowhere: -1 });
     expect(await run(member("other").offsets())).toEqual({});
     expect(await run(member("é".repeat(101)).join())).toBe("INVALID_GROUP_ID");

@@ -35,6 +35,8 @@ import {
 
 /** The maximum length of the metadata of a committed offset. It is the same as Kafka's default. */
 const MAX_COMMIT_METADATA = 4096;
+/** Clients commit this to reset a group to the start of a partition. */
+const EARLIEST = -2;
 /** OffsetFetch handles this many groups in one turn of the event loop. */
 const GROUPS_AT_ONCE = 16;
 
@@ -106,8 +108,10 @@ async function commit(
     // because it could skip records of the new topic. Offset 0 skips none, so it is accepted.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
 
-    // Some clients reset a group by committing a negative offset.
-    offsets.set(log.id, offset < 0 ? undefined : offset);
+    // Some clients reset a group by committing a negative offset. Without a position, a client may
+    // begin at the end, so the reset to the earliest offset needs a real one.
+    if (offset === EARLIEST) offsets.set(log.id, startOf(context, log.id));
+    else offsets.set(log.id, offset < 0 ? undefined : offset);
     metadata.set(log.id, text);
     return log;
   });
@@ -117,6 +121,11 @@ async function commit(
     metadata,
   });
   return { topics: withRefusals(checked, refusals) };
+}
+
+function startOf({ node }: KafkaContext, id: LogId): number {
+  const log = [...node.logs()].find((one) => one.id === id);
+  return log?.recoveredReplica?.reader.logStartOffset ?? 0;
 }
 
 function withRefusals(

@@ -63,6 +63,23 @@ export interface SizedResponse<Response> {
 
 /** Answers one request of `Read` or `ReadStream`. The share goes on holding what was read. */
 export async function readPage(
+  context: ServiceContext,
+  request: ReadRequest,
+  signal: AbortSignal,
+  share: ReaderShare,
+): Promise<SizedResponse<ReadResponse>> {
+  for (let next = request; ; ) {
+    const page = await readOnce(context, next, signal, share);
+    const { highWatermark, nextOffset, records } = page.response;
+    // A reader of frames wants the entries without records too. Any other one may take an empty
+    // page for the end of the log.
+    if (request.rawFrames || records.length > 0 || nextOffset >= highWatermark) return page;
+    signal.throwIfAborted();
+    next = { ...request, fromOffset: nextOffset };
+  }
+}
+
+async function readOnce(
   { log, metrics, readers }: ServiceContext,
   request: ReadRequest,
   signal: AbortSignal,

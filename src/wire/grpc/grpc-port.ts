@@ -233,6 +233,7 @@ export class GrpcPort {
       if (!this.#guard(stream, headers, connection)) return;
 
       this.#use(stream, connection);
+      if (isTooFar(headers["grpc-timeout"])) delete headers["grpc-timeout"];
       const { ":path": path = "" } = headers;
       const begin = (): void => {
         serve();
@@ -276,6 +277,17 @@ export class GrpcPort {
     this.connections.use(connection, callsKeep);
     if (callsKeep) stream.once("close", () => this.connections.release(connection));
   }
+}
+
+const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000 };
+
+/**
+ * Whether a call's timeout exceeds 31 bits of milliseconds, which grpc-js would cut off. Such a
+ * deadline is left to the client, which watches it too. Eight digits of a smaller unit always fit.
+ */
+function isTooFar(timeout: IncomingHttpHeaders[string]): boolean {
+  const [, count, unit = ""] = /^(\d{1,8})\s*([HMS])$/.exec(String(timeout)) ?? [];
+  return Number(count) * (UNIT_MS[unit] ?? 0) >= 2 ** 31;
 }
 
 /** Returns the HTTP/2 headers of a response that consists only of this error. */

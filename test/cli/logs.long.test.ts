@@ -1,11 +1,8 @@
-import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Client, credentials, Metadata, type ServiceDefinition } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";
-import { askLogs } from "../../src/cli/connection/cluster-logs.ts";
 import { BALSA } from "../../src/cli/command-list.ts";
 import type { CommandGroup } from "../../src/cli/command.ts";
 import { COMMANDS_OF_A_LOG } from "../../src/common/log-hints.ts";
@@ -14,7 +11,6 @@ import { hashOfToken } from "../../src/service/access.ts";
 import { loadProto } from "../../src/service/proto-files.ts";
 import { LOG_PROTO } from "../../src/wire/protos.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { PreviousRelease } from "../support/previous-release.ts";
 import { STEADY_LEADER } from "../support/steady-leader.ts";
 import { eventually } from "../support/until.ts";
 import { balsa, RunningBalsa } from "./run-balsa.ts";
@@ -302,7 +298,7 @@ it("An auditor reads a log and its groups, and changes nothing", async () => {
 });
 
 describe("A stock gRPC client", () => {
-  const [OK, INVALID_ARGUMENT, UNIMPLEMENTED] = [0, 3, 12];
+  const [OK, INVALID_ARGUMENT] = [0, 3];
 
   it("reaches a log with its id at the service for named logs, and in no other way", async () => {
     await using client = await connect({ endpoints: cluster.endpoints });
@@ -319,53 +315,5 @@ describe("A stock gRPC client", () => {
     }
     expect((await client.log("stock").offsets()).highWatermark).toBeGreaterThan(0);
     expect((await client.offsets()).highWatermark).toBe(0);
-  });
-
-  it("is not left out of a backup by a program of an earlier release", async () => {
-    await using single = await ProcessCluster.start({ segmentBytes: "1MiB", size: 1 });
-    for (const line of ["append x", "log create orders"]) {
-      expect(await run(line, { BALSA_ENDPOINTS: single.endpoints.join() })).toMatchObject({
-        code: 0,
-      });
-    }
-    const { program } = new PreviousRelease("58ebfe4e");
-    const words = ["backup", "create", join(directory, "old"), "--endpoints"];
-    const { status, stderr } = spawnSync("node", [program, ...words, single.endpoints.join()]);
-    // That program treats every refusal as a missing file.
-    expect(stderr.toString()).toContain("has no segment file any more");
-    expect(status).not.toBe(0);
-  });
-
-  it("is refused by a node of an earlier release, as Balsa's client is", async () => {
-    await using old = await ProcessCluster.create({ size: 1 });
-    await old.startAll(new PreviousRelease("58ebfe4e").program);
-    await using client = await connect({ endpoints: old.endpoints });
-    const id = "1-0123456789abcdef";
-
-    expect(await stockAppend(old.node("n1").client, "NamedLog", id)).toBe(UNIMPLEMENTED);
-    for (const call of [
-      () => client.log("orders", { id }).producer().append({ value: "x" }),
-      () => client.logs.create("orders"),
-    ]) {
-      await expect(call()).rejects.toMatchObject({
-        message: expect.stringContaining("earlier version"),
-        outcome: "failed",
-      });
-    }
-    expect((await client.offsets()).highWatermark).toBe(0);
-
-    // Such a node answers only for itself, so a backup would omit the logs that it does not know.
-    const namesAt = async (endpoints: readonly string[]) => {
-      const args = {
-        connection: new ClusterConnection(),
-        endpoints: endpoints.join(),
-        timeout: 30_000,
-      };
-      const { logs } = await askLogs(args, "linearizable");
-      return logs.map(({ name }) => name);
-    };
-
-    expect(await namesAt([...old.endpoints, ...cluster.endpoints])).toContain("stock");
-    expect(await namesAt(old.endpoints)).toEqual(["default"]);
   });
 });

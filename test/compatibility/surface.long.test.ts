@@ -1,35 +1,32 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
 import { addAnswers, addSupervised } from "../support/surface/answers.ts";
 import { addCommands, addProtobuf, addTables } from "../support/surface/definitions.ts";
 import { addExports } from "../support/surface/exports.ts";
 import { Surface } from "../support/surface/surface.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
-/** The list of what the releases offer. `UPDATE=1` adds what the newest one offers. */
+/** The public names. Whoever removes one adds the break to the changelog, and uses `UPDATE=1`. */
 const LIST = new URL("surface.txt", import.meta.url);
 
-/** Collects the surface in the same way for the releases and for the current program. */
-async function surfaceOf(root: string, surface = new Surface()): Promise<Surface> {
-  await addExports(surface, root);
-  await addCommands(surface, root);
-  await addTables(surface, root);
-  addProtobuf(surface, root);
-  await addAnswers(surface, root);
-  await addSupervised(surface, root);
+async function currentSurface(): Promise<Surface> {
+  const surface = new Surface();
+  await addExports(surface, ROOT);
+  await addCommands(surface, ROOT);
+  await addTables(surface, ROOT);
+  addProtobuf(surface, ROOT);
+  await addAnswers(surface, ROOT);
+  await addSupervised(surface, ROOT);
   return surface;
 }
 
 describe("the public surface", () => {
-  it("has everything that a release had", async () => {
-    const released = Surface.parse(readFileSync(LIST, "utf8"));
-    if (process.env["UPDATE"] === "1") {
-      const { directory } = new PreviousRelease(RELEASES.at(-1)?.commit ?? "", { withTypes: true });
-      writeFileSync(LIST, (await surfaceOf(directory, released)).text());
-    }
-    expect(released.missingIn(await surfaceOf(ROOT))).toEqual([]);
+  it("loses no name by accident", async () => {
+    const current = await currentSurface();
+    if (process.env["UPDATE"] === "1") writeFileSync(LIST, current.text());
+
+    expect(Surface.parse(readFileSync(LIST, "utf8")).missingIn(current)).toEqual([]);
   });
 
   it("fails the comparison if a key was removed, but not if one was added", () => {

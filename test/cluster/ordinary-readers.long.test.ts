@@ -5,13 +5,10 @@ import { connect } from "node:net";
 import kafkajs from "kafkajs";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { Client, Log } from "../../src/index.ts";
-import type { RealCluster } from "../../src/testing/index.ts";
+import { createTestCluster, type RealCluster, startCluster } from "../../src/testing/index.ts";
 import { logService } from "../../src/wire/protos.ts";
-import { buildUnderTest } from "../support/previous-release.ts";
 import { RawLogClient } from "../support/raw-log-client.ts";
 import { TcpProxy } from "../support/tcp-proxy.ts";
-
-const { createTestCluster, startCluster } = await buildUnderTest().testing();
 
 const LARGE = "x".repeat(900_000);
 const SMALL_RECORDS = 20;

@@ -1,13 +1,10 @@
-// Ordinary scripts of an operator, each close to a refusal or a wait. All of them work on 0.4.0.
+// Ordinary scripts of an operator, each close to a refusal or a wait.
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { TemporaryCluster } from "../cli/temporary-cluster.ts";
-import { buildUnderTest } from "../support/previous-release.ts";
-
-const { program } = buildUnderTest();
+import { TemporaryCluster } from "./temporary-cluster.ts";
 
 async function newCluster(size: 1 | 3): Promise<TemporaryCluster> {
-  const cluster = await TemporaryCluster.create(program);
+  const cluster = await TemporaryCluster.create();
   onTestFinished(() => cluster[Symbol.asyncDispose]());
   if (size === 1) {
     edit(cluster.path("Procfile"), /^n[23]:.*\n/gm, "");

@@ -7,13 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
 import { deferred } from "../../src/common/promises.ts";
-import type { EmbeddedNode, LogRecord } from "../../src/embedding/create-node.ts";
-import { buildUnderTest } from "../support/previous-release.ts";
+import { createNode, type EmbeddedNode, type LogRecord } from "../../src/embedding/create-node.ts";
+import { connect } from "../../src/index.ts";
 import { eventually } from "../support/until.ts";
-
-const build = buildUnderTest();
-const { createNode } = await build.embedding();
-const { connect } = await build.library();
 
 /** Keeps all values. A value that is a number takes that many milliseconds. */
 class Values {
@@ -175,8 +171,7 @@ describe("A state machine", () => {
     expect(await node.append({ value: "a" })).toBe(1);
   });
 
-  // Release 0.4.0 has no chunks, positions or versions.
-  it.skipIf(process.env["ON_RELEASE"] === "50c5a4a1")("may be streamed to its disk", async () => {
+  it("may be streamed to its disk", async () => {
     const onDisk = (disk: { count: number; position?: string }) => ({
       stateVersion: 2,
       storedPosition: () => disk.position,

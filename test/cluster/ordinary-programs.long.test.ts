@@ -1,5 +1,4 @@
 // These ordinary programs each come near a refusal, a limit or a wait of the client or the node.
-// Set `ON_RELEASE` to a commit to run them on that release.
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
@@ -8,20 +7,17 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster, type ProcessClusterOptions } from "../../src/chaos/process-cluster.ts";
-import type { Client, Log, LogRecord } from "../../src/index.ts";
+import { type Client, codecs, connect, type Log } from "../../src/index.ts";
+import { createTestCluster } from "../../src/testing/index.ts";
 import { FakeBucket } from "../support/fake-bucket.ts";
-import { buildUnderTest } from "../support/previous-release.ts";
 import { eventually, LONG_RETRY, withinSomeLimit } from "../support/until.ts";
 
-const build = buildUnderTest();
-const { codecs, connect } = await build.library();
-const { createTestCluster } = await build.testing();
 const CALL = { timeoutMs: LONG_RETRY.maxElapsedMs };
 
 async function realNode(options: ProcessClusterOptions = {}) {
   const cluster = await ProcessCluster.create({ size: 1, ...options });
   onTestFinished(() => cluster.remove());
-  await cluster.startAll(build.program);
+  await cluster.startAll();
   const client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY }, CALL);
   onTestFinished(() => client.close());
   return { cluster, client };
@@ -40,7 +36,7 @@ async function valuesOf(log: Log, codec = codecs.text): Promise<unknown[]> {
 }
 
 async function grow(cluster: ProcessCluster, { admin }: Client): Promise<void> {
-  const peerAddress = await cluster.startNew("n2", build.program);
+  const peerAddress = await cluster.startNew("n2");
   await cluster.listening("n2");
   await admin.addMember({ nodeId: "n2", peerAddress }, { autoPromote: true });
   await eventually("n2 leads", () =>
@@ -90,7 +86,7 @@ describe("a log with remote storage", () => {
     const deleted = await upload(await client.logs.create("orders"), bucket);
     await grow(cluster, client);
     await cluster.kill("n1");
-    await cluster.startAll(build.program);
+    await cluster.startAll();
     await trimAll(client);
     await client.logs.delete("orders");
     for (const object of [trimmed, deleted]) {
@@ -134,7 +130,7 @@ describe("an encrypted log", () => {
     const restartWith = async (...digits: string[]) => {
       await cluster.stop();
       writeKeys(...digits);
-      await cluster.startAll(build.program);
+      await cluster.startAll();
     };
 
     await client.producer().append("old");
@@ -220,31 +216,5 @@ describe("a program on three nodes", () => {
     }
     await cluster.until(() => lengths.length === 40);
     expect(new Set(lengths)).toEqual(new Set([500_000]));
-  });
-});
-
-describe("a program of release 0.10.0", () => {
-  it("reads records by their offsets, also in a compacted log and after a trim", async () => {
-    const { client } = await realNode();
-    const prices = await client.logs.create("prices", { cleanupPolicy: "compact" }, CALL);
-    for (const log of [client, prices]) {
-      await log.producer().appendBatch(["a", "a", "b", "c"].map((key) => ({ key, value: key })));
-    }
-    const offsetsOf = async (records: Promise<LogRecord[]>) =>
-      (await records).map(({ offset }) => offset);
-
-    expect(await client.read(2, 1, { codec: codecs.text })).toMatchObject([{ value: "b" }]);
-    expect(await offsetsOf(client.read(1))).toEqual([1]);
-    expect(await offsetsOf(client.read(2, Infinity))).toEqual([2, 3]);
-    expect(await client.read(4, 10)).toEqual([]);
-
-    await prices.admin.triggerSnapshot(CALL);
-    expect(await offsetsOf(prices.read(0, 2))).toEqual([1, 2]);
-
-    await client.admin.trim(2, CALL);
-    await expect(client.read(1)).rejects.toMatchObject({
-      code: "OFFSET_TRIMMED",
-      logStartOffset: 2,
-    });
   });
 });

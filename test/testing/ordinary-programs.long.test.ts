@@ -6,11 +6,8 @@ import { setTimeout as delay } from "node:timers/promises";
 import { gzip } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import type { Client } from "../../src/client/log-client.ts";
-import type { TestCluster } from "../../src/testing/index.ts";
-import { buildUnderTest } from "../support/previous-release.ts";
+import { createTestCluster, exploreCrashes, type TestCluster } from "../../src/testing/index.ts";
 import { byTier } from "../support/seed.ts";
-
-const { createTestCluster, exploreCrashes } = await buildUnderTest().testing();
 
 type Test = (cluster: TestCluster) => Promise<unknown>;
 
@@ -18,11 +15,6 @@ const ignore = (): void => undefined;
 
 async function summaryOf(test: Test): Promise<string> {
   return (await exploreCrashes({ nodes: 1 }, test)).summary;
-}
-
-/** Before 0.5.0, a test gave its programs the fake itself. */
-function external<Fake extends object>(cluster: TestCluster, name: string, fake: Fake): Fake {
-  return "external" in cluster ? cluster.external(name, fake) : fake;
 }
 
 async function handleOrder(cluster: TestCluster, work: (client: Client) => unknown): Promise<void> {
@@ -102,7 +94,7 @@ describe("An explored test", () => {
   const tests: Record<string, Test> = {
     "checks a hold that expires": (cluster) => holdSeat(cluster, { isHeld: false }),
     "checks a hold that expires in a wrapped fake": (cluster) =>
-      holdSeat(cluster, external(cluster, "seat", { isHeld: false })),
+      holdSeat(cluster, cluster.external("seat", { isHeld: false })),
     "reads the log before a reminder is due": async (cluster) => {
       cluster.start("app", async (client) => {
         await cluster.sleep(10_000);
@@ -137,24 +129,24 @@ describe("An explored test", () => {
     "waits for the first of two outcomes": (cluster) =>
       Promise.race([handleOrder(cluster, ignore), cluster.until(() => false)]),
     "has a fake that must not be called": async (cluster) => {
-      const refunds = external<string[]>(cluster, "refunds", []);
+      const refunds = cluster.external<string[]>("refunds", []);
       await handleOrder(cluster, ignore);
       assert.equal(refunds.length, 0);
     },
     "shares a fake without state between runs": (cluster) => {
-      const wrapped = external(cluster, "prices", prices);
+      const wrapped = cluster.external("prices", prices);
       return handleOrder(cluster, () => wrapped.of());
     },
     "wraps a fake inside its program": (cluster) => {
       const rows = new Set<string>();
-      return handleOrder(cluster, () => external(cluster, "db", rows).add("a"));
+      return handleOrder(cluster, () => cluster.external("db", rows).add("a"));
     },
     "gives two fakes one name": (cluster) => {
-      const shards = [1, 2].map(() => external(cluster, "db", new Set<string>()));
+      const shards = [1, 2].map(() => cluster.external("db", new Set<string>()));
       return handleOrder(cluster, () => shards.map((shard) => shard.add("a")));
     },
     "returns its verdict": async (cluster) => {
-      const db = external(cluster, "db", new Set<string>());
+      const db = cluster.external("db", new Set<string>());
       await cluster.start("app", () => void db.add("a")).done;
       return db.has("a");
     },
@@ -164,8 +156,7 @@ describe("An explored test", () => {
     expect(await summaryOf(test)).toMatch(/^survived all/);
   });
 
-  // Release 0.4.0 does not wait for the recovery.
-  it.skipIf(process.env["ON_RELEASE"] === "50c5a4a1")("may rely on the recovery", async () => {
+  it("may rely on the recovery", async () => {
     const summary = await summaryOf(async (cluster) => {
       const seen: number[] = [];
       for (const value of ["a", "b"]) await cluster.append(value);
@@ -188,13 +179,13 @@ describe("A simulated cluster", () => {
     const get = (target: object, key: PropertyKey): unknown =>
       Reflect.get(target, key) ?? assert.fail(`unexpected ${String(key)}`);
     const rows = { count: async () => 7 };
-    const db = external(cluster, "db", new Proxy<typeof rows>(rows, { get }));
+    const db = cluster.external("db", new Proxy<typeof rows>(rows, { get }));
     expect(await cluster.start("app", () => db.count()).done).toBe(7);
   });
 
   it("lets a program load 30 000 rows into a fake", async () => {
     await using cluster = await createTestCluster(1, { seed: 1 });
-    const db = external(cluster, "db", new Set<number>());
+    const db = cluster.external("db", new Set<number>());
     await cluster.start("app", () => {
       for (let row = 0; row < 30_000; row++) db.add(row);
     }).done;

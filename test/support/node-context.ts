@@ -93,6 +93,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
   const context = {
     ...node,
     replay: { isOver: true },
+    wholeReads: new Set<{ readonly asOf: number }>(),
     progress: new EntryProgress(node),
     core: { post, status: () => raft as RaftStatus },
     leader: new Leadership(node.members),

@@ -59,8 +59,8 @@ const MAX_MISTAKES = 20;
 const MAX_NAME_LENGTH = 64;
 
 /**
- * Warns about options and fields that Balsa ignores, once for each mistake. Plain JavaScript has no
- * compiler that would find them, and an error would break a program that works.
+ * Checks options, since plain JavaScript has no compiler that would. It refuses a mistake that
+ * would change the result, and warns once of each other mistake.
  */
 export class UsageWarnings {
   readonly #warn: (text: string) => void;
@@ -83,7 +83,10 @@ export class UsageWarnings {
     this.#warn(text);
   }
 
-  /** Reports unknown names in `given`, and values that would be ignored. */
+  /**
+   * Refuses misspelled names and unknown values in `given`, and reports its other unknown names.
+   * @throws LogError INVALID_ARGUMENT
+   */
   checkOptions(call: string, given: unknown, names: AnyNames, path = ""): void {
     if (given === undefined || given === null) return;
     if (!isOptions(given)) {
@@ -102,13 +105,15 @@ export class UsageWarnings {
     // The program may pass a record, an entry or an acknowledgement in place of `{ offset }`.
     const isPlace = hasUnknown && "offset" in names && ("term" in given || "value" in given);
     if (isPlace) return;
-    if (hasUnknown) refuseMisspelt(call, given, names, path);
-    if (hasUnknown) this.#reportNames(call, given, names, path);
+    if (hasUnknown) {
+      refuseMisspelt(call, given, names, path);
+      this.#reportNames(call, given, names, path);
+    }
     if (alternatives.has(names)) this.#reportSurplus(call, given, names, path);
   }
 
   /**
-   * Wraps `api` so that its methods check their arguments first.
+   * Wraps `api`, whose methods all return promises, so that they check their arguments first.
    * @param prefix what precedes a method's name in warnings, such as `admin.`
    */
   checking<Api extends object>(prefix: string, api: Api, signatures: Signatures<Api>): Api {
@@ -117,14 +122,10 @@ export class UsageWarnings {
       const call = `${prefix}${name}()`;
       const rules = signatures[name as keyof Api] as readonly Rule[];
 
-      const checkedMethod = (...args: unknown[]): unknown => {
+      const checkedMethod = async (...args: unknown[]): Promise<unknown> => {
         for (const [at, rule] of rules.entries()) {
           if (typeof rule !== "object" || typeof args[at] === "string") continue;
-          try {
-            this.checkOptions(call, args[at], rule);
-          } catch (thrown) {
-            return Promise.reject(thrown);
-          }
+          this.checkOptions(call, args[at], rule);
           // A null becomes undefined, so that the method's default parameter applies.
           args[at] ??= undefined;
         }
@@ -139,23 +140,12 @@ export class UsageWarnings {
   #checkValue(call: string, name: string, value: unknown, rule: Exclude<Rule, true>): void {
     if (rule === "opaque" || value === undefined || value === null) return;
 
-    const choices = rule === "boolean" ? undefined : (rule["oneOf"] as AnyNames | undefined);
-    if (rule !== "boolean" && choices === undefined) {
-      // An option with nested names may also be a string or a boolean: `from: "end"`, `retry:
-      // false`.
-      if (typeof value !== "string" && typeof value !== "boolean") {
-        this.checkOptions(call, value, rule, `${name}.`);
-      }
-      return;
-    }
+    if (rule === "boolean" || "oneOf" in rule) return checkChoice(name, value, rule);
 
-    const isText = typeof value === "string";
-    if (choices ? isText && Object.hasOwn(choices, value) : typeof value === "boolean") return;
-    this.report(call, name, () => {
-      const right = choices ? quoted(Object.keys(choices), " or ") : "true or false";
-      const shown = isText ? quoted([value]) : kindOf(value);
-      return `does not know ${shown} as "${name}". Give ${right}.`;
-    });
+    // An option with nested names may also be a word or a boolean: `from: "end"`, `retry: false`.
+    if (typeof value !== "string" && typeof value !== "boolean") {
+      this.checkOptions(call, value, rule, `${name}.`);
+    }
   }
 
   #reportNames(call: string, given: Record<string, unknown>, names: AnyNames, path: string): void {
@@ -208,8 +198,8 @@ export class UsageWarnings {
 }
 
 /**
- * Refuses unknown names and unknown choices in `given`. Calls that have done so since their first
- * release use this instead of warnings, because no working program can have such a mistake.
+ * Refuses all unknown names and unknown values in `given`. Calls that have done so since their
+ * first release use this instead of warnings, because no working program can have such a mistake.
  * @throws LogError INVALID_ARGUMENT
  */
 export function rejectUnknownOptions(
@@ -233,17 +223,21 @@ export function rejectUnknownOptions(
       );
     }
 
-    if (typeof rule !== "object") continue;
-    const choices = rule["oneOf"] as AnyNames | undefined;
-    if (choices === undefined) {
-      if (typeof value === "object") rejectUnknownOptions(call, value, rule, `${name}.`);
-    } else if (typeof value !== "string" || !Object.hasOwn(choices, value)) {
-      throw invalid(
-        `${name} is ${typeof value === "string" ? quoted([value]) : kindOf(value)}`,
-        `give ${quoted(Object.keys(choices), " or ")}, or leave it out`,
-      );
-    }
+    if (rule === true || rule === "opaque") continue;
+    if (rule === "boolean" || "oneOf" in rule) checkChoice(name, value, rule);
+    else if (typeof value === "object") rejectUnknownOptions(call, value, rule, `${name}.`);
   }
+}
+
+/** Refuses a value that is not among the choices, such as the text "false" for a boolean. */
+function checkChoice(name: string, value: unknown, rule: "boolean" | AnyNames): void {
+  const choices = rule === "boolean" ? undefined : Object.keys(rule["oneOf"] as AnyNames);
+  const isText = typeof value === "string";
+  if (choices ? isText && choices.includes(value) : typeof (value ?? false) === "boolean") return;
+  throw invalid(
+    `${name} is ${isText ? quoted([value]) : kindOf(value)}`,
+    `give ${choices ? quoted(choices, " or ") : "true or false"}, or leave it out`,
+  );
 }
 
 /**
@@ -282,6 +276,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
   [/^(retries|max_?retries)$/i, "retry"],
   [/^(retry|retries|max_?retries|attempts|max_?deliver(y|ies)?)$/i, "maxAttempts"],
   [/^(dlq|dead_?letter.*)$/i, "deadLetters"],
+  [/^(enable.?)?auto.?(commit|ack)$|^(manual.?(commit|ack)|no.?ack)$/i, "autoCommit"],
   [/^(places|prefetch|parallel(ism)?|workers)$/i, "concurrency"],
   [/^(timeout(_?ms)?|ack_?wait)$/i, "jobTimeoutMs"],
   [/^(backoff|delay)(_?ms)?$/i, "retryDelayMs"],
@@ -314,8 +309,7 @@ function refuseMisspelt(
 ): void {
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name)) continue;
-    const synonym = SYNONYMS.find(([words, known]) => words.test(name) && known in names);
-    const meant = synonym?.[1] ?? nearestOf([name], names);
+    const meant = synonymOf(name, names)?.[1] ?? nearest(name, Object.keys(names));
     if (meant === undefined || given[meant] !== undefined) continue;
     // These change how long a call tries, and not its result.
     if (meant === "timeoutMs" || meant === "retry") continue;
@@ -324,14 +318,14 @@ function refuseMisspelt(
 }
 
 function adviceFor(name: string, names: AnyNames): string | undefined {
-  const synonym = SYNONYMS.find(([words, known]) => words.test(name) && known in names);
-  const meant = synonym?.[2] ?? synonym?.[1] ?? nearestOf([name], names);
+  const synonym = synonymOf(name, names);
+  const meant = synonym?.[2] ?? synonym?.[1] ?? nearest(name, Object.keys(names));
   if (meant !== undefined) return `Did you mean "${meant}"?`;
   return ELSEWHERE.find(([words]) => words.test(name))?.[1];
 }
 
-function nearestOf(given: readonly string[], names: AnyNames): string | undefined {
-  return given.map((name) => nearest(name, Object.keys(names))).find((one) => one !== undefined);
+function synonymOf(name: string, names: AnyNames): (typeof SYNONYMS)[number] | undefined {
+  return SYNONYMS.find(([words, known]) => words.test(name) && known in names);
 }
 
 function listOf(names: AnyNames): string {

@@ -42,37 +42,72 @@ async function first<T>(items: AsyncIterable<T>): Promise<T> {
 const FAILED = { code: "EXPECTATION_FAILED" };
 const counter = () => ({ apply: () => 1, snapshot: () => new Uint8Array(), restore: () => {} });
 
-describe("A tail whose key has no value", () => {
-  it("warns that it reads all keys, unless it has a prefix", async () => {
+const refusal = (message: string, hint: string) =>
+  expect.objectContaining({
+    code: "INVALID_ARGUMENT",
+    message: expect.stringContaining(message),
+    hint: expect.stringContaining(hint),
+  });
+
+describe("A key without a value", () => {
+  it.each([{ key: undefined }, { key: null }, { key: undefined, keyPrefix: "a", prefix: "a" }])(
+    "is refused by every reader: %o",
+    async (given) => {
+      const { client, cluster } = await start(true);
+      const { key, prefix, keyPrefix } = given as Record<string, unknown>;
+      const [ofLog, ofView] = [js({ key, keyPrefix }), js({ key, prefix })];
+      const refused = refusal("key is", "leave key out");
+
+      expect(() => client.tail(ofLog)).toThrow(refused);
+      expect(() => client.group("g", ofLog)).toThrow(refused);
+      await expect(cluster.read(ofLog)).rejects.toThrow(refused);
+      await expect(all(client.view().entries(ofView))).rejects.toThrow(refused);
+      await expect(first(client.view().watch(ofView))).rejects.toThrow(refused);
+    },
+  );
+
+  it("is refused by the compiler, too", async () => {
     const { client } = await start();
-    expect(await warningsOf(() => client.tail({ key: undefined, keyPrefix: "a" }))).toEqual([]);
-    expect(await warningsOf(() => client.tail({ key: js(null) }))).toEqual([
-      expect.stringContaining('tail() reads the records of all keys, because "key" has no value'),
-    ]);
+    // @ts-expect-error The key is undefined.
+    expect(() => client.tail({ key: undefined })).toThrow("key is undefined");
   });
 });
 
-describe("A start time in seconds", () => {
-  it("warns that it is in 1970, unlike a time of 0 or one in milliseconds", async () => {
-    const { client } = await start();
-    const warningsAt = (timestamp: number) =>
-      warningsOf(() => client.tail({ from: { timestamp } }));
-    expect([await warningsAt(0), await warningsAt(1_769_860_800_000)]).toEqual([[], []]);
-    expect(await warningsAt(1_769_860_800)).toEqual([
-      'tail() reads "from.timestamp" as a time in 1970. Give milliseconds, not seconds.',
-    ]);
-  });
-});
+describe("A start time", () => {
+  it("is refused in seconds by every call that takes one", async () => {
+    const { client } = await start(true);
+    const from = { timestamp: 1_769_860_800 };
+    const refused = refusal("looks like seconds", "milliseconds since 1970");
 
-describe("A start time without its name", () => {
-  it("warns that it is read as an offset, unlike a large offset", async () => {
+    expect(() => client.tail({ from })).toThrow(refused);
+    expect(() => client.group("g", { from })).toThrow(refused);
+    expect(() => client.queue("q", { from })).toThrow(refused);
+    await expect(client.group("g").seek(from)).rejects.toThrow(refused);
+    await expect(client.admin.seekGroup("g", from)).rejects.toThrow(refused);
+    await expect(first(client.view().watch({ from }))).rejects.toThrow(refused);
+  });
+
+  it.each([null, "", "1769860800"])("is refused as %j", async (timestamp) => {
     const { client } = await start();
-    const warningsAt = (from: unknown) => warningsOf(() => client.tail({ from: js(from) }));
-    expect(await warningsAt(5_000_000_000)).toEqual([]);
-    expect(await warningsAt({ offset: 1_769_860_800_000 })).toEqual([]);
-    expect(await warningsAt(1_769_860_800_000)).toEqual([
-      'tail() reads the number in "from" as an offset. For a time, write from: { timestamp }.',
-    ]);
+    expect(() => client.tail(js({ from: { timestamp } }))).toThrow("from.timestamp is");
+  });
+
+  it("is refused without its name", async () => {
+    const { client } = await start();
+    expect(() => client.tail({ from: 1_769_860_800_000 })).toThrow(
+      refusal("looks like a time", "from: { timestamp }"),
+    );
+  });
+
+  it.each([
+    { timestamp: 0 },
+    { timestamp: 1_769_860_800_000 },
+    { timestamp: new Date(1_769_860_800_000) },
+    { offset: 1_769_860_800_000 },
+    5_000_000_000,
+  ])("is not confused with %o", async (from) => {
+    const { client } = await start();
+    expect(await warningsOf(() => client.tail({ from: js(from) }))).toEqual([]);
   });
 });
 
@@ -153,20 +188,35 @@ describe("A condition", () => {
     await expect(cluster.append({ value: "a" }, stale)).rejects.toMatchObject(FAILED);
   });
 
-  it("gives one warning if it is undefined, and the record is written", async () => {
+  it("is refused if an offset is undefined, by the compiler too", async () => {
     const { client, cluster } = await start(true);
     const [producer, view] = [client.producer(), client.view({ codec: codecs.text })];
-    const warnings = await warningsOf(async () => {
-      for (const value of ["1", "2"]) {
-        await producer.append({ key: "k", value }, { expect: { lastKeyOffset: undefined } });
-        await view.put("k", value, { ifOffset: undefined });
-      }
-    });
-    expect(warnings).toEqual([
-      expect.stringMatching(/^append\(\) writes without a condition.*lastKeyOffset: null/),
-      expect.stringMatching(/^put\(\) or del\(\) writes without a condition.*ifOffset: null/),
-    ]);
-    expect(await cluster.read()).toHaveLength(4);
+    const record = { key: "k", value: "" };
+    const offset = (await view.entry("k"))?.offset;
+
+    const attempts = [
+      // @ts-expect-error The offset may be undefined.
+      view.put("k", "", { ifOffset: offset }),
+      // @ts-expect-error The offset may be undefined.
+      view.del("k", { ifOffset: offset }),
+      // @ts-expect-error The offset may be undefined.
+      producer.append(record, { expect: { lastKeyOffset: offset } }),
+      // @ts-expect-error The offset may be undefined.
+      producer.append(record, { expect: { nextOffset: 0, lastKeyOffset: offset } }),
+    ];
+
+    const refused = refusal("is undefined", "entry?.offset ?? null");
+    await Promise.all(attempts.map((attempt) => expect(attempt).rejects.toThrow(refused)));
+    await expect(producer.append(record, { expect: {} })).rejects.toThrow("has no condition");
+    expect(await cluster.read()).toEqual([]);
+  });
+
+  it("lets one of ten claims of a missing key win", async () => {
+    const view = (await start(true)).client.view({ codec: codecs.text });
+    const ifOffset = (await view.entry("name"))?.offset ?? null;
+    const claims = Array.from({ length: 10 }, (_, at) => view.put("name", `${at}`, { ifOffset }));
+    const outcomes = await Promise.allSettled(claims);
+    expect(outcomes.filter(({ status }) => status === "fulfilled")).toHaveLength(1);
   });
 });
 
@@ -242,35 +292,60 @@ describe("TLS in the second argument of connect", () => {
   });
 });
 
-describe("A field of a record that is not stored", () => {
-  it("gives one warning for all appends, which store the value", async () => {
+describe("A field of a record that would not be stored", () => {
+  it.each<[string, object, string]>([
+    ['"sensor", "unit"', { sensor: "a", unit: "C" }, "{ value: object }"],
+    ['"timestamp"', { timestamp: 1 }, "{ value: object }"],
+    ['"offset"', { offset: 1 }, "{ value: object }"],
+    ['"delayMs"', { delayMs: 60_000 }, "options are the second argument"],
+    ['"runAt"', { runAt: 60_000 }, "options are the second argument"],
+  ])("is refused: %s", async (names, fields, hint) => {
     const { client, cluster } = await start();
-    const producer = client.producer({ codec: codecs.json() });
-    const deposit = { kind: "deposit", account: 7, value: 3 };
-    const warnings = await warningsOf(async () => {
-      await producer.append(deposit);
-      await producer.appendBatch([deposit, deposit]);
-    });
-    expect(warnings).toEqual([expect.stringMatching(/"kind", "account" are not.*value: object/)]);
-    expect((await cluster.read()).map(({ value }) => value)).toEqual(["3", "3", "3"]);
+    const append = client.producer().appendBatch(["fine", { value: "21.5", ...fields }]);
+    await expect(append).rejects.toThrow(refusal(`a record has no ${names}`, hint));
+    expect(await cluster.read()).toEqual([]);
   });
 
-  it.each(["delayMs", "runAt"])("says where %s belongs", async (name) => {
+  it("is accepted in a record, an entry or a change that was read", async () => {
+    const { client, cluster } = await start(true);
+    const view = client.view({ codec: codecs.text });
+    await view.put("k", "a");
+
+    const read = [
+      await cluster.read(),
+      await view.entry("k"),
+      await first(view.watch({ from: 0 })),
+    ];
+    await client.producer().appendBatch(js([...read.flat(), { key: "k", value: "a", id: null }]));
+
+    expect((await cluster.read()).map(({ value }) => value)).toEqual(Array(5).fill("a"));
+  });
+});
+
+describe("A misspelled option", () => {
+  it.each(["autocommit", "auto_commit", "enable.auto.commit", "noAck"])(
+    "is refused before a group commits: %s",
+    async (name) => {
+      const { client } = await start();
+      expect(() => client.group("g", { [name]: false })).toThrow(
+        refusal(`group() has no option "${name}"`, '"autoCommit"'),
+      );
+    },
+  );
+
+  it.each(["false", 0])("is refused as the value %j of autoCommit", async (autoCommit) => {
     const { client } = await start();
-    const append = () => client.producer().append(js({ value: "a", [name]: 60_000 }));
-    expect(await warningsOf(append)).toEqual([
-      expect.stringContaining(`at once; to delay it, write append(record, { ${name} })`),
-    ]);
+    expect(() => client.group("g", js({ autoCommit }))).toThrow(refusal("autoCommit is", "false"));
   });
 
-  it("is accepted in a record that was read, but the program's own timestamp is not", async () => {
-    const { client, cluster } = await start();
-    await cluster.append({ value: "a" });
-    const producer = client.producer();
-    const copy = async () => producer.appendBatch(await cluster.read());
-    expect(await warningsOf(copy)).toEqual([]);
-    const stamped = () => producer.append(js({ value: "b", timestamp: 1 }));
-    expect(await warningsOf(stamped)).toEqual([expect.stringContaining('"timestamp" is not')]);
+  it("rejects the promise of a call, which changes nothing", async () => {
+    const { client, cluster } = await start(true);
+    const refused = refusal("has no option", "Did you mean");
+
+    await expect(client.logs.create("a", {}, js({ partition: 3 }))).rejects.toThrow(refused);
+    await expect(client.view().del("k", js({ ifoffset: 3 }))).rejects.toThrow(refused);
+
+    expect([await client.logs.list(), await cluster.read()]).toMatchObject([{ length: 1 }, []]);
   });
 });
 
@@ -350,7 +425,7 @@ describe("An unknown option", () => {
   });
 });
 
-describe("The warning about an option", () => {
+describe("The check of options", () => {
   interface Options {
     readonly from?: "start" | { readonly offset: number } | { readonly last: number };
     readonly keyPrefix?: string;
@@ -373,16 +448,25 @@ describe("The warning about an option", () => {
     return warnings;
   }
 
+  it.each<[string, string, unknown]>([
+    ['no option "form"', '"from"', { form: "start" }],
+    ['no option "prefix"', '"keyPrefix"', { prefix: "a" }],
+    ['no option "fromBeginning"', '"from"', { fromBeginning: true }],
+    ['no option "from.lats"', '"last"', { from: { lats: 1 } }],
+    ['consistency is "eventual"', '"linearizable" or "local"', { consistency: "eventual" }],
+    ['session is "true"', "true or false", { session: "true" }],
+  ])("refuses every time: %s", (message, hint, options) => {
+    const warnings = new UsageWarnings(() => {});
+    const check = () => warnings.checkOptions("tail()", options, NAMES);
+    expect(check).toThrow(refusal(message, hint));
+    expect(check).toThrow(refusal(message, hint));
+  });
+
   it.each<[string, unknown]>([
-    ['ignores the option "form". Did you mean "from"?', { form: "start" }],
     ['Did you mean "timeoutMs"?', { timeout: 1 }],
-    ['Did you mean "keyPrefix"?', { prefix: "a" }],
-    ['Did you mean "from"?', { fromBeginning: true }],
-    ['"from.lats". Did you mean "last"?', { from: { lats: 1 } }],
+    ['ignores the option "prefix"', { prefix: "a", keyPrefix: "a" }],
     ["the first argument of connect()", { tls: {} }],
     ['options "a", "constructor". The names are from, keyPrefix,', { a: 1, constructor: 2 }],
-    ['"eventual" as "consistency". Give "linearizable" or "local"', { consistency: "eventual" }],
-    ['"true" as "session". Give true or false', { session: "true" }],
     ["ignores 5000 as its options", 5000],
     ["ignores an AbortSignal as its options", new AbortController().signal],
   ])("says once: %s", (text, options) => {

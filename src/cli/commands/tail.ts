@@ -215,7 +215,8 @@ async function printAsMember(
   };
 
   const { printGroup } = await import("../../client/groups/print-group.ts");
-  const reading = { from, count, key, keyPrefix, onTrimmed, onSkipped: reportSkipped };
+  const keys = { ...(key !== undefined && { key }), keyPrefix };
+  const reading = { from, count, ...keys, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
   try {
     await printGroup(log, name, { write }, { ...reading, ...signals });

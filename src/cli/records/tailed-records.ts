@@ -53,7 +53,8 @@ async function* batchesOf(
 ): AsyncGenerator<readonly LogRecord[]> {
   const consistency = fromNode === undefined ? "linearizable" : "local";
   const to = until !== undefined && "offset" in until ? until.offset : until;
-  const options = { consistency, key, keyPrefix, onSkipped: reportSkipped, onTrimmed } as const;
+  const keys = { ...(key !== undefined && { key }), keyPrefix };
+  const options = { consistency, ...keys, onSkipped: reportSkipped, onTrimmed } as const;
 
   if (start !== "default" && (last === undefined || key !== undefined)) {
     const from = last === undefined ? start : { lastOfKey: last };

@@ -1,12 +1,12 @@
 import { reasonOf } from "../../common/error-reasons.ts";
-import { copyError, LogError } from "../../common/errors.ts";
+import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
 import { errorAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
 import type { GroupOpened } from "../../wire/messages/log-messages.ts";
-import { checkSeekIsGiven } from "../producer/append-arguments.ts";
+import { checkSeekIsGiven, kindOf } from "../producer/append-arguments.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
 import {
   CALL_OPTIONS,
@@ -211,6 +211,12 @@ export class LogGroup<V> implements GroupConsumer<V> {
   ) {
     checkFrom(options.from);
     checkReadOptions(options);
+    if (typeof options.autoCommit === "string" || typeof options.autoCommit === "number") {
+      throw invalid(
+        `autoCommit is ${kindOf(options.autoCommit)}`,
+        "give true, false or { everyMs }",
+      );
+    }
 
     this.#context = context;
     this.#delayLimit = new DelayLimit(context);
@@ -515,7 +521,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const tail = new TailIterator<V>(this.#source, {
       from: { offset },
       codec,
-      key,
+      ...(key !== undefined && { key }),
       keyPrefix,
       onTrimmed,
       joinsMessages: true,

@@ -10,13 +10,13 @@ export interface AppendExpectation {
   /**
    * The first record must get this offset, which proves that nobody else has appended meanwhile.
    */
-  readonly nextOffset?: number | undefined;
+  readonly nextOffset?: number;
   /**
    * The newest record of the key must have this offset, which proves that nobody else has changed
    * the key meanwhile. In a batch, only the key of the first record is checked. `null` requires
    * that the key does not exist or is deleted. The log needs `key.index`, or compaction.
    */
-  readonly lastKeyOffset?: number | null | undefined;
+  readonly lastKeyOffset?: number | null;
 }
 
 /**
@@ -32,8 +32,9 @@ export interface ConditionOptions {
   /**
    * Compare and set. This is short for `expect: { lastKeyOffset }`, so `null` requires that the key
    * does not exist. For a record without a key, it is short for `expect: { nextOffset }`.
+   * `undefined` is refused: write `entry?.offset ?? null`, or leave the option out.
    */
-  readonly ifOffset?: number | null | undefined;
+  readonly ifOffset?: number | null;
 }
 
 export const CONDITION_OPTIONS: Names<ConditionOptions> = { expect: "opaque", ifOffset: true };
@@ -68,7 +69,8 @@ function givenCondition(options: ConditionOptions, first: unknown): AppendExpect
   if ((expect === undefined || expect === null) && !("ifOffset" in options)) return undefined;
 
   const condition = checkedExpectation(expect ?? {});
-  if (ifOffset !== undefined) {
+  if ("ifOffset" in options) {
+    if (ifOffset === undefined) throw withoutOffset("ifOffset");
     const hasKey = ((first as { readonly key?: unknown } | undefined)?.key ?? null) !== null;
     const name = hasKey || ifOffset === null ? "lastKeyOffset" : "nextOffset";
     if (ifOffset !== null) checkOffset("ifOffset", ifOffset);
@@ -78,17 +80,19 @@ function givenCondition(options: ConditionOptions, first: unknown): AppendExpect
     return { ...condition, [name]: ifOffset };
   }
 
-  if (condition.nextOffset !== undefined || condition.lastKeyOffset !== undefined) return condition;
-  throw withoutOffset(expect === undefined || expect === null ? "ifOffset" : "expect");
+  if (Object.keys(condition).length === 0) throw invalid("expect has no condition", EXAMPLE);
+  return condition;
 }
 
-/** An offset is undefined if the entry that should have it is missing, so the writer may race. */
-function withoutOffset(name: "expect" | "ifOffset"): LogError {
-  const right = name === "expect" ? "expect: { lastKeyOffset: null }" : "ifOffset: null";
+/** A missing entry has no offset. If that meant "no condition", every writer would win. */
+function withoutOffset(name: string): LogError {
+  const forNewKey =
+    name === "nextOffset"
+      ? ""
+      : `for a key that may not exist, write ${name}: entry?.offset ?? null; `;
   return invalid(
-    `the condition "${name}" has no offset`,
-    `for a key that must not exist, write ${right}, as in entry?.offset ?? null; ` +
-      `to write in any case, leave "${name}" out`,
+    `the condition ${name} is undefined`,
+    `${forNewKey}to write without this condition, leave ${name} out`,
   );
 }
 
@@ -98,7 +102,8 @@ function checkedExpectation(expect: AppendExpectation): AppendExpectation {
     if (name !== "nextOffset" && name !== "lastKeyOffset") {
       throw invalid(`there is no condition "${name}"`, EXAMPLE);
     }
-    if (offset === undefined || (offset === null && name === "lastKeyOffset")) continue;
+    if (offset === undefined) throw withoutOffset(name);
+    if (offset === null && name === "lastKeyOffset") continue;
     checkOffset(`expect.${name}`, offset);
   }
   return { ...expect };

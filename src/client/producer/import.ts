@@ -315,13 +315,16 @@ class Import {
   #send(batch: Batch): void {
     const { expectNextOffset: nextOffset, expectLastKeyOffset: lastKeyOffset } = this.#options;
     const { delayMs, runAt, silenceMs } = this.#options;
-    const hasCondition = nextOffset !== undefined || lastKeyOffset !== undefined;
+    const expect = {
+      ...(nextOffset !== undefined && { nextOffset }),
+      ...(lastKeyOffset !== undefined && { lastKeyOffset }),
+    };
     // If the first record was skipped, the condition already held when that record was appended.
     const isFirst = this.#skipped + this.#sent === 0;
 
     const outcome = this.#producer
       .appendBatch(batch, {
-        expect: isFirst && hasCondition ? { nextOffset, lastKeyOffset } : undefined,
+        expect: isFirst && Object.keys(expect).length > 0 ? expect : undefined,
         delayMs,
         runAt,
         sequence: this.#nextSequence,

@@ -37,9 +37,10 @@ export interface ReadOptions<V = Uint8Array> {
   /**
    * Selects the records with this key. Other records are not decoded. In a log with `key.index`,
    * the node does not read them either, and a tail from the start fails with `OFFSET_TRIMMED` if
-   * the key's history may have lost its beginning.
+   * the key's history may have lost its beginning. `undefined` is refused: to read all keys, leave
+   * the option out.
    */
-  readonly key?: string | Uint8Array | undefined;
+  readonly key?: string | Uint8Array;
   /** Selects the records whose key begins with this prefix. Other records are not decoded. */
   readonly keyPrefix?: string | undefined;
   /**
@@ -213,12 +214,7 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
     throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
   }
 
-  const { timestamp } = to;
-  checkTime("to.timestamp", timestamp);
-  // Null and "" would be read as times in 1970, so the tail would end without a record.
-  if (typeof timestamp !== "number" && !isDate(timestamp)) {
-    throw invalid(`to.timestamp is ${shownOption(timestamp)}`, TIME_HINT);
-  }
+  checkTime("to.timestamp", to.timestamp);
 }
 
 /**
@@ -262,15 +258,16 @@ export function checkReadOptions<V>(options: ReadOptions<V>): void {
 }
 
 /**
- * Refuses a `key` without a value, which would select the records of all keys. A caller that also
- * names a prefix passes optional filters on, so it expects empty ones.
+ * Refuses a `key` without a value, which would select the records of all keys.
  * @throws LogError INVALID_ARGUMENT
  */
 export function refuseMissingKey(options: Pick<ReadOptions, "key"> | undefined): void {
   const given: object = Object(options);
   if (!("key" in given) || (given.key ?? null) !== null) return;
-  if ("keyPrefix" in given || "prefix" in given) return;
-  throw invalid(`key is ${kindOf(given.key)}`, 'to read the records of all keys, leave "key" out');
+  throw invalid(
+    `key is ${kindOf(given.key)}`,
+    "give a string or bytes; to read the records of all keys, leave key out",
+  );
 }
 
 /** The filter that the options `key` and `keyPrefix` describe. */
@@ -336,7 +333,9 @@ function checkTime(name: string, time: number | Date): void {
   if (looksLikeSeconds(time)) {
     throw invalid(`${name} is ${Number(time)}, which looks like seconds`, TIME_HINT);
   }
-  if (Number.isSafeInteger(Number(time)) && Number(time) >= 0) return;
+  // Null and "" would be read as times in 1970.
+  const isTime = typeof time === "number" || isDate(time);
+  if (isTime && Number.isSafeInteger(Number(time)) && Number(time) >= 0) return;
   throw invalid(`${name} is ${shownOption(time)}`, TIME_HINT);
 }
 

@@ -3,7 +3,11 @@ import { usageWarnings } from "../../client/client-warnings.ts";
 import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
 import type { Names } from "../../client/usage-warnings.ts";
-import { CONSISTENCIES, type ReadOptions } from "../../client/reading/read-options.ts";
+import {
+  CONSISTENCIES,
+  type ReadOptions,
+  refuseMissingKey,
+} from "../../client/reading/read-options.ts";
 import { invalid, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
@@ -341,6 +345,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   async read(options: TestReadOptions = {}): Promise<LogRecord<string>[]> {
     const { node, timeoutMs } = withLog(options);
     usageWarnings.checkOptions("cluster.read()", options, READ_OPTIONS);
+    refuseMissingKey(options);
     const run = this.#runOfTest;
     // A test that never calls `sleep` or `until` has no other wait that could be lengthened.
     if (run?.plan.pauses === 0 && run.isRecovering) await this.#awaitRecovery(run);
@@ -683,7 +688,7 @@ async function readAll(
     from: start,
     to: "end",
     consistency,
-    key,
+    ...(key !== undefined && { key }),
     keyPrefix,
     codec: codecs.text,
   })) {

@@ -57,11 +57,6 @@ export class ReaderBudget {
     return this.#held.total;
   }
 
-  /** An answer that is held back must be sent before its own next read would wait for room. */
-  get mayHoldBack(): boolean {
-    return this.used < (3 / 4) * this.#limits.readerBytes;
-  }
-
   addMetrics(metrics: NodeMetrics): void {
     metrics.gauge(
       "balsa_reader_bytes",

@@ -220,7 +220,7 @@ describe("HTTP", () => {
     const url = urlOf("n2", "/logs/web/records?limit=1");
     const accept = "text/event-stream";
     const events = await (await fetch(url, { headers: { accept } })).text();
-    const [, last = "", id = ""] = /id: (-1@(\S+))/.exec(events) ?? [];
+    const [, last = "", id = ""] = /id: (-1@([^;]+);1)/.exec(events) ?? [];
     const statusWith = async (headers: Record<string, string>) =>
       (await fetch(url, { headers })).status;
     expect(await statusWith({ "last-event-id": last, "balsa-log-id": id })).toBe(200);

@@ -1,7 +1,6 @@
 // Ordinary programs that come close to a limit or a wait of the ports. None may be stopped by it.
 import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
-import { connect } from "node:net";
 import kafkajs from "kafkajs";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import type { Client, Log } from "../../src/index.ts";
@@ -101,20 +100,6 @@ describe("a program on a real node", () => {
     const size = async () => (await view.get("key", { timeoutMs: 60_000 }))?.length;
     const sizes = await Promise.all(Array.from({ length: 160 }, size));
     expect(new Set(sizes)).toEqual(new Set([LARGE.length]));
-  });
-
-  it("reads plain lines with a handwritten request in HTTP/1.0", async () => {
-    const { host, hostname, port } = new URL(`http://${cluster.addresses("n1").http}`);
-    const socket = connect(Number(port), hostname);
-    const headers = `Host: ${host}\r\nConnection: close`;
-    socket.write(`GET /logs/small/records?from=start HTTP/1.0\r\n${headers}\r\n\r\n`);
-    const [, body = ""] = (await socket.toArray()).join("").split("\r\n\r\n");
-    expect(
-      body
-        .trim()
-        .split("\n")
-        .map((line) => line[0]),
-    ).toEqual(Array(SMALL_RECORDS).fill("{"));
   });
 
   it("sends a batch of 2 MB with a new idempotent Kafka producer", async () => {

@@ -54,32 +54,15 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
   throw failed("If-None-Match: * does not hold, because the log exists");
 }
 
-/**
- * The ignored headers that make a client expect a safer append than it gets, with advice for each.
- */
-const IGNORED_HEADERS: Readonly<Record<string, string>> = {
-  "Idempotency-Key": "?producer=NAME writes each line once",
-  "Content-Range": "to continue an upload, send all of it again with ?producer=NAME",
-  "If-Unmodified-Since": CONDITIONS_HINT,
-  "Content-MD5": "the body was not checked",
-  "Content-Digest": "the body was not checked",
-};
-
-/** Returns a warning for each header of an append that has no effect here. */
+/** Returns a warning for each checksum in the headers of an append, because none is checked. */
 export function ignoredHeaders(headers: IncomingHttpHeaders): readonly string[] {
-  return Object.entries(IGNORED_HEADERS)
-    .filter(([name]) => headers[name.toLowerCase()] !== undefined)
-    .map(([name, advice]) => `ignored the header ${name}: ${advice}`);
+  return ["Content-MD5", "Content-Digest"]
+    .filter((name) => headers[name.toLowerCase()] !== undefined)
+    .map((name) => `ignored the header ${name}: the body was not checked`);
 }
 
 export function hasBody(headers: IncomingHttpHeaders): boolean {
   return Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
-}
-
-/** Returns a warning if a read has a body, such as `curl -X GET -d from=3` sends. */
-export function ignoredBody(headers: IncomingHttpHeaders): string | undefined {
-  if (!hasBody(headers)) return undefined;
-  return "ignored the body; a read takes its parameters in the URL: ?from=3";
 }
 
 interface MediaType {

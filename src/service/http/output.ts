@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { ServerResponse } from "node:http";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/ports.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
@@ -36,53 +36,67 @@ export class RecordOutput {
   readonly #ofLog: string;
   /** The offset of a record of another key that the reader has passed since its last event. */
   #passed: number | undefined;
+  /** How many more records `limit` allows. Event ids carry it across a reconnection. */
+  #left: number;
 
   constructor(
     response: ServerResponse,
     signal: AbortSignal,
     scheduler: Scheduler | undefined,
     logId = DEFAULT_LOG.id,
+    limit = Number.POSITIVE_INFINITY,
   ) {
+    this.#left = limit;
     this.#ofLog = logId === DEFAULT_LOG.id ? "" : `@${logId}`;
     this.#response = response;
     this.#signal = signal;
     this.#scheduler = scheduler;
   }
 
-  begin(from: number, bytes?: number): void {
+  get left(): number {
+    return this.#left;
+  }
+
+  begin(from: number): void {
     const type = this.#scheduler === undefined ? LINES_TYPE : EVENTS_TYPE;
-    writeHead(this.#response, type, bytes);
+    writeHead(this.#response, type);
     this.#response.flushHeaders();
     if (this.#scheduler === undefined) return;
     // This id lets a reader resume here even if it loses the node before the first record.
-    this.#response.write(`id: ${from - 1}${this.#ofLog}\n\n`);
+    this.#response.write(this.#positionEvent(from - 1));
     this.#beat(this.#scheduler);
-    endWithCaller(this.#response);
   }
 
   /**
    * Writes the records, and resolves when the response has room for more.
    * @param next the offset at which the read continues
    */
-  write(records: readonly LogRecord[], next?: number): Promise<void> {
+  async write(records: readonly LogRecord[], next?: number): Promise<void> {
     this.#passed = next === undefined || records.at(-1)?.offset === next - 1 ? undefined : next - 1;
-    return this.writeText(this.textOf(records));
-  }
-
-  /** Writes a result of `textOf`, and resolves when the response has room for more. */
-  async writeText(text: string | Buffer): Promise<void> {
+    const text = records.map((record) => this.#textOf(record)).join("");
     if (text.length === 0 || this.#response.write(text)) return;
     await once(this.#response, "drain", { signal: this.#signal });
   }
 
-  textOf(records: readonly LogRecord[]): string {
-    const lines = records.map((record) => {
-      const json = JSON.stringify(recordJson(printed(record)));
-      return this.#scheduler === undefined
-        ? `${json}\n`
-        : `id: ${record.offset}${this.#ofLog}\ndata: ${json}\n\n`;
-    });
-    return lines.join("");
+  #textOf(record: LogRecord): string {
+    const json = JSON.stringify(recordJson(printed(record)));
+    this.#left--;
+    return this.#scheduler === undefined
+      ? `${json}\n`
+      : `id: ${this.#idOf(record.offset)}\ndata: ${json}\n\n`;
+  }
+
+  #idOf(offset: number): string {
+    return `${offset}${this.#ofLog}${Number.isFinite(this.#left) ? `;${this.#left}` : ""}`;
+  }
+
+  /**
+   * Returns an event that only moves the reader's position. It needs a data field, or npm's
+   * `eventsource` ignores its id. Its type hides it from `onmessage`, and the field has no colon,
+   * which hides it from scripts that look for `data:`.
+   */
+  #positionEvent(offset: number): string {
+    return `event: position\nid: ${this.#idOf(offset)}\ndata\n\n`;
   }
 
   /**
@@ -99,7 +113,7 @@ export class RecordOutput {
   #heartbeat(): string {
     const passed = this.#passed;
     this.#passed = undefined;
-    return passed === undefined ? ":\n\n" : `id: ${passed}${this.#ofLog}\n\n`;
+    return passed === undefined ? ":\n\n" : this.#positionEvent(passed);
   }
 
   #beat(scheduler: Scheduler): void {
@@ -131,48 +145,17 @@ export function postponeEvents(response: ServerResponse, cause: object): void {
   response.write(text, () => response.socket?.destroySoon());
 }
 
-/**
- * Ends a read when its caller ends its half of the connection. That looks the same as a caller who
- * has left, and whose place and work would go on until a write fails.
- */
-export function endWithCaller(response: ServerResponse): void {
-  const { socket } = response.req;
-  const end = () => socket.destroySoon();
-  if (socket.readableEnded) return end();
-
-  socket.once("end", end);
-  response.once("close", () => socket.off("end", end));
-}
-
-function writeHead(response: ServerResponse, type: string, bytes?: number): void {
+function writeHead(response: ServerResponse, type: string): void {
   if (type === EVENTS_TYPE) closeAfter(response);
-  if (bytes !== undefined) response.setHeader("content-length", bytes);
-  else if (isFromOldProxy(response.req)) response.setHeader("transfer-encoding", "chunked");
+  // Without chunks, the death of this node would look like the end of the records. HTTP/1.0 does
+  // not define them, but nginx, which sends that version by default, understands them.
+  if (response.req.httpVersion === "1.0") response.setHeader("transfer-encoding", "chunked");
   response.writeHead(200, {
     ...SAFE_HEADERS,
     "content-type": `${type}; charset=utf-8`,
     // Without this header, nginx holds records back until its buffer is full.
     "x-accel-buffering": "no",
   });
-}
-
-/**
- * Whether a request in HTTP/1.0 comes from a proxy that understands chunks, as nginx does. Without
- * chunks, the death of this node would look like the end of the records.
- */
-function isFromOldProxy({ httpVersion, headers }: IncomingMessage): boolean {
-  return httpVersion === "1.0" && (headers.connection === "close" || "x-forwarded-for" in headers);
-}
-
-/**
- * Whether a request has so few headers that it may come from such a proxy, or from a script on a
- * plain socket, which must get no chunks. Only an answer that states its length suits both.
- */
-export function needsLength(request: IncomingMessage): boolean {
-  const isBare = !["accept", "accept-encoding", "x-forwarded-for"].some(
-    (name) => name in request.headers,
-  );
-  return isBare && request.method === "GET" && isFromOldProxy(request);
 }
 
 /**
@@ -183,8 +166,8 @@ export function abortResponse(response: ServerResponse): void {
   const { chunkedEncoding, req, socket } = response;
   // Newer versions of Node keep the chunks of this tick in the response, not in the socket.
   if (response.writableCorked > 0) response.uncork();
-  // A proxy would drop the records that arrive together with the invalid chunk.
-  if (chunkedEncoding && !isFromOldProxy(req)) socket?.write("!CORRUPT\r\n");
+  // nginx would drop the records that arrive together with the invalid chunk.
+  if (chunkedEncoding && req.httpVersion !== "1.0") socket?.write("!CORRUPT\r\n");
   socket?.destroySoon();
 }
 

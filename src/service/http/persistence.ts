@@ -13,10 +13,6 @@ export const KEEP_ALIVE_MS = 620_000;
 /** How many requests may wait behind the one that is being served (pipelining). */
 const MAX_PIPELINED = 32;
 
-const SIGNS_OF_A_LIBRARY = ["accept-encoding", "x-forwarded-for"];
-/** These libraries may send none of those headers. Any other `User-Agent` may be a script's own. */
-const LIBRARY_AGENTS = /^(?:curl|Go-http-client|Java-http-client)\//;
-
 /** A connection of the HTTP port, which carries one request after the other (RFC 9112, 9.3). */
 export class PersistentConnection {
   readonly connection: Connection;
@@ -27,7 +23,6 @@ export class PersistentConnection {
   #answered = 0;
   #pipelined = 0;
   #isKept = false;
-  #mayBeScript = false;
 
   constructor(connections: Connections, connection: Connection, tls?: TlsCredentials) {
     this.#connections = connections;
@@ -44,18 +39,8 @@ export class PersistentConnection {
     return this.#answered === 0;
   }
 
-  /**
-   * Whether the end of the caller's half means that it has given up a request for records. A script
-   * may end its half and still wait for the answer, but a library or a proxy does not.
-   */
-  get endsWithCaller(): boolean {
-    return this.#isKept && !this.#mayBeScript;
-  }
-
   /** Calls `serve` when all earlier requests are answered, so that appends keep their order. */
   inTurn(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
-    // A script that sends several requests at once has to ask for a kept connection.
-    this.#mayBeScript ||= response.socket === null || mayBeOfScript(request);
     if (response.socket !== null) return this.#begin(request, response, serve);
 
     // This answer is behind the last one, so it is never sent. But Node.js stops reading from a
@@ -81,9 +66,8 @@ export class PersistentConnection {
   #begin(request: IncomingMessage, response: ServerResponse, serve: () => void): void {
     // The connection is ending, so this request would never get its answer.
     if (!request.socket.writable) return;
-    // A script may take the end of the connection for the end of the answer.
-    if (request.httpVersion === "1.0" || mayBeOfScript(request)) closeAfter(response);
-    if (this.#mayBeCut(request)) closeAfter(response);
+    // A caller of HTTP/1.0 may take the end of the connection for the end of the answer.
+    if (request.httpVersion === "1.0" || this.#mayBeCut(request)) closeAfter(response);
 
     // Unless the request is kept, its client has a fixed time to take the answer.
     this.#connections.idleFor(this.connection, FIRST_CALL_TIMEOUT_MS);
@@ -109,16 +93,6 @@ export class PersistentConnection {
     }
     return this.isNew && this.#connections.isCrowded(this.connection.address);
   }
-}
-
-/**
- * Whether a request may come from a script on a plain socket. Such a script lacks the headers that
- * libraries and proxies send, except for `Connection: close`.
- */
-function mayBeOfScript({ headers }: IncomingMessage): boolean {
-  if ((headers.connection?.toLowerCase() ?? "close") !== "close") return false;
-  if (LIBRARY_AGENTS.test(headers["user-agent"] ?? "")) return false;
-  return !SIGNS_OF_A_LIBRARY.some((name) => name in headers);
 }
 
 /** Identifies the authority that has signed this node's certificate. */

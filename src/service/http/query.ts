@@ -1,7 +1,6 @@
 import { isUtf8 } from "node:buffer";
-import type { IncomingMessage } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { invalid } from "../../common/errors.ts";
-import { timeText } from "../../common/event-text.ts";
 import { nearest } from "../../common/nearest.ts";
 import type { Consistency } from "../../runtime/replica/reads/read-api.ts";
 import type { AppendRequest } from "../../wire/messages/log-messages.ts";
@@ -19,20 +18,22 @@ export interface Query {
   readonly to: ReadUntil | undefined;
   /** Whether the client resumes an event stream after the last event that it has received. */
   readonly isResumed: boolean;
-  /** A warning for the client if `from` or `to` was interpreted in this node's time zone. */
-  readonly warning: string | undefined;
   readonly key: Buffer | undefined;
+  /** The most records to send. Those before the last event of a resumed stream are deducted. */
   readonly limit: number;
   readonly consistency: Consistency;
   /** The id of the named log from which the reader received its last event. */
   readonly logId: string | undefined;
 }
 
+/** An event's id has an offset, the id of a named log, and what is left of `limit`. */
+const EVENT_ID = /^(.+?)(?:@(.*?))?(?:;(\d{1,16}))?$/;
+
 /** @throws LogError INVALID_ARGUMENT */
 export function queryOf(request: IncomingMessage): Query {
   const { headers } = request;
   const query = parametersOf(request, ["from", "to", "key", "limit", "consistency"]);
-  const [last, logId] = headers["last-event-id"]?.toString().split("@") ?? [];
+  const [, last, logId, left] = EVENT_ID.exec(headers["last-event-id"]?.toString() ?? "") ?? [];
   const key = keyIn(query);
   const from = positionIn(query.get("from") ?? "start", last, key !== undefined);
 
@@ -48,15 +49,14 @@ export function queryOf(request: IncomingMessage): Query {
 
   const to = endIn(query.get("to"));
   const startMs = timeIn(query.get("from"));
-  const warning = zoneWarning(query);
+  checkZones(query);
   return {
     from,
     startMs,
     to,
     isResumed: last !== undefined,
-    warning,
     key,
-    limit,
+    limit: query.has("limit") ? Math.min(limit, Number(left ?? limit)) : limit,
     consistency,
     logId,
   };
@@ -77,13 +77,13 @@ function endIn(text: string | null): ReadUntil | undefined {
 /** Matches a date with a time of day, but without a zone. */
 const LOCAL_TIME = /^@\d{4}-[\d-]+[T ][\d:.]+$/i;
 
-function zoneWarning(query: URLSearchParams): string | undefined {
-  const understood = ["from", "to"].flatMap((name) => {
-    const timeMs = LOCAL_TIME.test(query.get(name) ?? "") ? timeIn(query.get(name)) : undefined;
-    return timeMs === undefined ? [] : `${name} is ${timeText(timeMs)}`;
-  });
-  if (understood.length === 0) return undefined;
-  return `${understood.join(" and ")}: a time without Z is in the node's time zone`;
+/** @throws LogError INVALID_ARGUMENT, because the caller's time zone may not be the node's */
+function checkZones(query: URLSearchParams): void {
+  for (const name of ["from", "to"]) {
+    const time = query.get(name) ?? "";
+    if (!LOCAL_TIME.test(time)) continue;
+    throw invalid(`${name}: "${time}" has no time zone`, `${time}Z is UTC, or add one as %2B01:00`);
+  }
 }
 
 const TIME_HINT = "@time: @2026-01-31T12:00:00Z; a + in a zone is written %2B";
@@ -134,8 +134,21 @@ export function appendQueryOf(request: IncomingMessage): AppendQuery {
   if (header !== undefined) {
     throw invalid(`the header ${header} is not a condition`, CONDITIONS_HINT);
   }
+
   const producer = query.get("producer") ?? undefined;
+  checkSafetyHeaders(request.headers, producer);
   return { producer, key: keyIn(query), condition: conditionIn(query), objects: objectsIn(query) };
+}
+
+/** @throws LogError INVALID_ARGUMENT if a header asks for a safer append than it would get */
+function checkSafetyHeaders(headers: IncomingHttpHeaders, producer: string | undefined): void {
+  const refuse = (name: string, hint: string): void => {
+    if (name.toLowerCase() in headers) throw invalid(`the header ${name} is not supported`, hint);
+  };
+
+  if (producer === undefined) refuse("Idempotency-Key", "?producer=NAME writes each line once");
+  refuse("Content-Range", "to continue an upload, send all of it again with ?producer=NAME");
+  refuse("If-Unmodified-Since", CONDITIONS_HINT);
 }
 
 function objectsIn(query: URLSearchParams): AppendQuery["objects"] {

@@ -6,8 +6,8 @@ import type { ServerCall } from "../../wire/call-network.ts";
 import type { LogRecord, TailResponse } from "../../wire/messages/log-messages.ts";
 import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
 import type { ServiceContext } from "../context.ts";
-import { acceptsEvents, ignoredBody, meetsConditions } from "./headers.ts";
-import { abortResponse, endWithCaller, needsLength, RecordOutput, SAFE_HEADERS } from "./output.ts";
+import { acceptsEvents, meetsConditions } from "./headers.ts";
+import { abortResponse, RecordOutput, SAFE_HEADERS } from "./output.ts";
 import { type Query, queryOf } from "./query.ts";
 import { otherPartitions } from "./url.ts";
 import { getKey } from "../keys.ts";
@@ -17,8 +17,6 @@ import { tailMessages } from "../tail.ts";
 
 /** The bytes of records that are converted to text in one step. */
 const PAGE_BYTES = 256 << 10;
-/** An answer is held back up to this size, so that its length can be stated. */
-const MAX_HELD_BYTES = 32 << 20;
 
 /**
  * The options with which an HTTP request tails the log. Local consistency is enough, because the
@@ -68,8 +66,6 @@ class HttpRead {
    */
   #startMs: number | undefined;
   #position = 0;
-  /** The number of records that `limit` still allows. */
-  #left: number;
 
   constructor(context: ServiceContext, request: IncomingMessage, response: ServerResponse) {
     const follows = acceptsEvents(request.headers);
@@ -83,15 +79,12 @@ class HttpRead {
     this.#signal = context.calls.track(cancellable(response), follows ? "tail" : undefined);
     const reset = () => context.calls.abort(this.#signal, TOO_SLOW);
     this.#share = context.readers.shareOf({ ...cancellable(response), reset });
-    this.#output = new RecordOutput(response, this.#signal, heartbeats, context.log.id);
+    const { limit } = this.#query;
+    this.#output = new RecordOutput(response, this.#signal, heartbeats, context.log.id, limit);
     this.#startMs = this.#query.startMs;
-    this.#left = this.#query.limit;
   }
 
   async serve(): Promise<void> {
-    // The search for a key may go through the whole log without a write.
-    if (this.#query.key !== undefined) endWithCaller(this.#response);
-
     try {
       await this.#read();
     } catch (thrown) {
@@ -103,11 +96,8 @@ class HttpRead {
 
   async #read(): Promise<void> {
     const { calls, clock, scheduler } = this.#context;
-    const { consistency, isResumed, warning } = this.#query;
-    const unread = await otherPartitions(this.#context, this.#request.url, "reads");
-    const ignored = ignoredBody(this.#request.headers);
-    const warnings = [ignored, warning, unread].filter(Boolean).join("; ");
-    if (warnings !== "") this.#response.setHeader("balsa-warning", warnings);
+    const { consistency, isResumed } = this.#query;
+    await otherPartitions(this.#context, this.#request.url, "reads");
 
     if (this.#follows && consistency === "linearizable") calls.needLeader(this.#signal);
     const start = await this.#findStart();
@@ -122,7 +112,7 @@ class HttpRead {
     if (!this.#follows) this.#end = Math.min(this.#end, start.highWatermark);
     this.#position = start.from;
     // A browser's `EventSource` reconnects whenever a stream ends. Status 204 tells it to stop.
-    if (this.#follows && isResumed && start.from >= this.#end) {
+    if (this.#follows && isResumed && (start.from >= this.#end || this.#output.left === 0)) {
       return void this.#response.writeHead(204, SAFE_HEADERS).end();
     }
 
@@ -146,10 +136,8 @@ class HttpRead {
     const { key, to } = this.#query;
     const response = this.#response;
     const from = start.first[0]?.offset ?? start.from;
-    const pages = this.#pages(start, signal);
-    const holds = needsLength(this.#request) && meetsConditions(this.#request);
 
-    for await (const records of holds ? this.#holdBack(pages, from) : pages) {
+    for await (const records of this.#pages(start, signal)) {
       if (!response.headersSent) {
         const isWanted = meetsConditions(this.#request);
         if (!isWanted) response.writeHead(304, SAFE_HEADERS);
@@ -159,44 +147,9 @@ class HttpRead {
 
       const skips = key !== undefined || this.#startMs !== undefined || to !== undefined;
       await this.#output.write(records, skips ? Math.min(this.#position, this.#end) : undefined);
-      if (this.#left > 0 && this.#position >= this.#end) this.#output.writePosition();
+      if (this.#output.left > 0 && this.#position >= this.#end) this.#output.writePosition();
     }
     response.end();
-  }
-
-  /**
-   * Holds the answer back, and sends it with its length if it is small. Otherwise it sends what it
-   * holds as chunks, and yields the remaining pages.
-   */
-  async *#holdBack(pages: Pages, from: number): Pages {
-    const [output, share] = [this.#output, this.#share];
-    const { readers } = this.#context;
-    const held: Buffer[] = [];
-
-    const release = async (length?: number): Promise<void> => {
-      output.begin(from, length);
-      for (let text = held.shift(); text !== undefined; text = held.shift()) {
-        await output.writeText(text);
-        share.sent(text.length);
-      }
-    };
-
-    try {
-      for await (const records of pages) {
-        if (this.#response.headersSent) yield records;
-        else {
-          const text = Buffer.from(output.textOf(records));
-          held.push(text);
-          share.queued(text.length);
-          if (share.unsentBytes > MAX_HELD_BYTES || !readers.mayHoldBack) await release();
-        }
-      }
-    } catch (thrown) {
-      // The client is to get the records before a corrupt one, in an answer that breaks off.
-      if (held.length > 0 && LogError.from(thrown).code === "CORRUPT") await release();
-      throw thrown;
-    }
-    if (!this.#response.headersSent) await release(share.unsentBytes);
   }
 
   /** Yields the records in `first` and those from `#position` on, up to the end of the read. */
@@ -215,11 +168,10 @@ class HttpRead {
       const hasNone = message.records.length === 0;
       if (hasNone && message.nextOffset < Math.min(highWatermark, this.#end)) continue;
 
-      const records = [...first.splice(0), ...this.#select(message)].slice(0, this.#left);
-      this.#left -= records.length;
+      const records = [...first.splice(0), ...this.#select(message)].slice(0, this.#output.left);
       this.#position = message.nextOffset;
       yield records;
-      if (this.#left === 0 || this.#position >= this.#end) return;
+      if (this.#output.left === 0 || this.#position >= this.#end) return;
     }
   }
 

@@ -2,7 +2,13 @@ import { once } from "node:events";
 import type { Agent, IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { crossSiteRefusal, hostOf, isTestNetworkAlias } from "../../common/address.ts";
-import { type ErrorCode, LogError, type Outcome, withoutHint } from "../../common/errors.ts";
+import {
+  type ErrorCode,
+  invalid,
+  LogError,
+  type Outcome,
+  withoutHint,
+} from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
 import {
@@ -58,8 +64,8 @@ interface RecordsOptions extends LogHandlers {
   readonly scheme: string;
   readonly capacity: Capacity;
   /**
-   * Resolves when a request may be served. It first lets the server accept any new connections that
-   * are waiting.
+   * Resolves when the server has accepted the waiting connections, and has seen which callers have
+   * left.
    */
   readonly takeTurn: () => Promise<void>;
 }
@@ -221,6 +227,7 @@ export class HttpRecords {
       Object.assign(exchange, { context, upload, isRelayable: !isByCertificate });
 
       if (upload === undefined) {
+        if (hasBody(headers)) await this.#refuseBody(exchange);
         await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
       } else await this.#append(exchange, context, upload, place);
     } catch (thrown) {
@@ -366,6 +373,18 @@ export class HttpRecords {
     this.#answer(request, response, 200, upload.written);
   }
 
+  /**
+   * Refuses a read with a body, as `curl -X GET -d from=3` sends. Some proxies announce chunks and
+   * then send none.
+   * @throws LogError INVALID_ARGUMENT
+   */
+  async #refuseBody(exchange: Exchange): Promise<void> {
+    if (awaitsContinue(exchange.request)) exchange.response.writeContinue();
+    for await (const _ of this.#chunksOf(exchange)) {
+      throw invalid("a read has no body", "give its parameters in the URL: ?from=3");
+    }
+  }
+
   /** Returns undefined if the append is not to be passed on. */
   async #connectToLeader(
     exchange: Exchange,
@@ -403,6 +422,8 @@ export class HttpRecords {
   /** Passes the request on to the leader, and the leader's answer back. */
   async #relay(exchange: Exchange, relay: Relay): Promise<void> {
     const { request, response } = exchange;
+    // The leader must learn that the caller has left, or it could write the records much later.
+    response.once("close", () => relay[Symbol.dispose]());
     if (awaitsContinue(request)) response.writeContinue();
     const { status, retryAfter, body } = await relay.send(this.#chunksOf(exchange, "unknown"));
     if (retryAfter !== undefined) response.setHeader("retry-after", retryAfter);
@@ -435,6 +456,10 @@ export class HttpRecords {
     } finally {
       cancel();
     }
+
+    // After a stall of this node, the end of the connection may wait right behind the body.
+    await this.#options.takeTurn();
+    if (request.socket.destroyed) throw new LogError("ABORTED", "the caller has left", { outcome });
 
     // Data that arrives after the response was sent must not be appended.
     if (response.headersSent) throw silent();

@@ -96,14 +96,11 @@ export async function startHttp(
     send(request, response, text(417, "the only expectation that is met here is 100-continue"));
   });
   server.keepAliveTimeout = KEEP_ALIVE_MS;
-  // Without this undocumented property, a caller that ends its half (`nc -N`) gets no answer.
-  Object.assign(server, { httpAllowHalfOpen: true });
 
   const emit = (connection: PersistentConnection, socket: Socket) => {
     connectionOf.set(socket, connection);
-    socket.once("end", () => {
-      if (connection.endsWithCaller) socket.destroySoon();
-    });
+    // A caller who closes its side has left. Node.js would keep it until it has read its answers.
+    socket.once("end", () => socket.destroy());
     server.emit("connection", socket);
   };
   const timeoutMs = FIRST_CALL_TIMEOUT_MS;
@@ -121,7 +118,6 @@ export async function startHttp(
         emit(persistent, encrypted);
       });
     },
-    allowHalfOpen: true,
     backlog: MAX_WAITING_CONNECTIONS,
   });
 

@@ -16,8 +16,6 @@ interface PortOptions extends PortAddress {
   readonly connections: Connections;
   /** Serves an accepted connection. */
   readonly serve: (connection: Connection) => void;
-  /** Whether a client may end its half first and still read, as HTTP/1 allows. */
-  readonly allowHalfOpen?: boolean;
   /** The backlog of the listening socket. The default is {@link MAX_BACKLOG}. */
   readonly backlog?: number;
 }
@@ -104,9 +102,9 @@ async function addressesOf(name: string): Promise<readonly string[]> {
 }
 
 function listening(options: PortOptions, host: string, port: number): Promise<Server> {
-  const { connections, serve, allowHalfOpen = false, backlog = MAX_BACKLOG } = options;
+  const { connections, serve, backlog = MAX_BACKLOG } = options;
   // A connection may have to wait for its handshake, and TLS must then find its bytes unread.
-  const server = createServer({ allowHalfOpen, pauseOnConnect: connections.isSecured }, (socket) =>
+  const server = createServer({ pauseOnConnect: connections.isSecured }, (socket) =>
     connections.admit(socket, serve),
   );
   return new Promise((resolve, reject) => {

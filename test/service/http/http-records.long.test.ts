@@ -17,6 +17,7 @@ import { until } from "../../support/until.ts";
 import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 
 const FREE = "127.0.0.1:0";
+const CLOSED = "host: localhost\r\nconnection: close\r\n";
 const FOLLOW = "GET /records HTTP/1.1\r\nhost: localhost\r\naccept: text/event-stream\r\n\r\n";
 /** A read as nginx passes it on for a program that sends no headers of its own. */
 const BARE_READ = "GET /records HTTP/1.0\r\nhost: localhost\r\nconnection: close\r\n\r\n";
@@ -96,7 +97,7 @@ async function* events(url: string, lastEventId?: string) {
   for await (const chunk of response.body?.pipeThrough(new TextDecoderStream()) ?? []) {
     text += chunk;
     for (let end = text.indexOf("\n\n"); end >= 0; end = text.indexOf("\n\n")) {
-      const [, id, data] = /^id: (.*)(?:\ndata: (.*))?$/.exec(text.slice(0, end)) ?? [];
+      const [, id, data] = /^id: (.*)\ndata(?:: (.*))?$/m.exec(text.slice(0, end)) ?? [];
       text = text.slice(end + 2);
       if (id !== undefined) {
         yield { id, value: data && (JSON.parse(data) as { value: unknown }).value };
@@ -364,7 +365,7 @@ describe("POST /records of a file as people write it", () => {
     ["byte order mark", Buffer.from("\uFEFFa"), {}],
     ["UTF-16", Buffer.from("\uFEFFa", "utf16le"), {}],
     ["\\r", Buffer.from("a\r"), {}],
-    ["ignored the header Idempotency-Key", Buffer.from("a"), { "idempotency-key": "1" }],
+    ["ignored the header Content-MD5", Buffer.from("a"), { "content-md5": "1" }],
   ])("stores the body as it came and warns: %s", async (warning, body, headers) => {
     await using served = await serve();
     expect(await post(served.urls[0], body, headers)).toMatchObject({
@@ -383,6 +384,27 @@ describe("POST /records of a file as people write it", () => {
       expect(body).toEqual({ records: 1, firstOffset: 0, lastOffset: 0 });
     },
   );
+
+  it.each([
+    ["idempotency-key", "?producer=NAME"],
+    ["content-range", "send all of it again"],
+    ["if-unmodified-since", "?expect-next-offset=N"],
+  ])("refuses the header %s, which it would not honour", async (name, hint) => {
+    await using served = await serve();
+
+    expect(await post(served.urls[0], "a\n", { [name]: "1" })).toMatchObject({
+      status: 400,
+      body: { records: 0, hint: expect.stringContaining(hint) },
+    });
+  });
+
+  it("accepts Idempotency-Key from a named producer", async () => {
+    await using served = await serve();
+
+    const answer = await post(`${served.urls[0]}?producer=p`, "a\n", { "idempotency-key": "1" });
+
+    expect(answer).toMatchObject({ status: 200, body: { records: 1 } });
+  });
 
   it("names `curl -d` when the lines of JSON are joined", async () => {
     await using served = await serve();
@@ -434,8 +456,10 @@ describe("GET /records", () => {
     expect(await values(`${url}?from=@${times[1]}&to=@${times[2]}`)).toEqual(["b"]);
     expect(await values(`${url}?to=@2999-01-01`)).toEqual(["a", "b", "c"]);
     expect(await values(`${url}?from=2&to=1`)).toEqual([]);
-    const { headers } = await fetch(`${url}?to=@2999-01-01T00:00`, { method: "HEAD" });
-    expect(headers.get("balsa-warning")).toContain("node's time zone");
+    expect(await values(`${url}?to=@2999-01-01T00:00%2B01:00`)).toEqual(["a", "b", "c"]);
+    expect(await read(`${url}?to=@2999-01-01T00:00`)).toMatchObject([
+      { code: "INVALID_ARGUMENT", hint: expect.stringContaining("@2999-01-01T00:00Z") },
+    ]);
   });
 
   it("starts an event stream at its time, also when it continues, and then stops it", async () => {
@@ -503,18 +527,23 @@ describe("GET /records", () => {
     await using served = await serve();
     await post(served.urls[0], "a");
     for (const method of ["GET", "HEAD"]) {
-      const head = `${method} /records?limit=1 HTTP/1.1\r\nhost: localhost\r\naccept: ${accept}`;
+      const head = `${method} /records?limit=1 HTTP/1.1\r\n${CLOSED}accept: ${accept}`;
       const answer = (await raw(served.urls[0], `${head}\r\n\r\n`).toArray()).join("");
       expect(answer).toMatch(new RegExp(`^HTTP/1.1 200 .*content-type: ${type};`, "s"));
       expect(answer.includes('"value":"a"')).toBe(method === "GET");
     }
   });
 
-  it("warns in a header that it ignores a body", async () => {
+  it.each([
+    ["content-length: 6\r\n\r\nfrom=3", /^HTTP\/1.1 400 .*in the URL/s],
+    ["transfer-encoding: chunked\r\n\r\n6\r\nfrom=3\r\n0\r\n\r\n", /^HTTP\/1.1 400 /],
+    ["transfer-encoding: chunked\r\n\r\n0\r\n\r\n", /^HTTP\/1.1 200 /],
+  ])("refuses a body, unless it is empty: %j", async (rest, expected) => {
     await using served = await serve();
-    const head = "GET /records HTTP/1.1\r\nhost: localhost\r\ncontent-length: 6\r\n\r\nfrom=3";
-    const answer = (await raw(served.urls[0], head).toArray()).join("");
-    expect(answer).toMatch(/^HTTP\/1.1 200 .*balsa-warning: ignored the body/s);
+
+    const socket = raw(served.urls[0], `GET /records HTTP/1.1\r\n${CLOSED}${rest}`);
+
+    expect((await socket.toArray()).join("")).toMatch(expected);
   });
 
   it("answers HEAD with the status that GET would get", async () => {
@@ -598,6 +627,23 @@ describe("an event stream", () => {
     }
   });
 
+  it("counts `limit` across reconnections, and then stops an EventSource", async () => {
+    await using served = await serve();
+    const url = `${served.urls[0]}?limit=2`;
+    await post(served.urls[0], "a\nb\nc\n");
+    const all = async (lastEventId?: string) => {
+      const seen = [];
+      for await (const { id, value } of events(url, lastEventId)) seen.push([id, value]);
+      return seen.flat();
+    };
+
+    expect(await all()).toEqual(["-1;2", undefined, "0;1", "a", "1;0", "b"]);
+    expect(await all("0;1")).toEqual(["0;1", undefined, "1;0", "b"]);
+    expect(await all("0")).toEqual(["0;2", undefined, "1;1", "b", "2;0", "c"]);
+    const headers = { accept: "text/event-stream", "last-event-id": "1;0" };
+    expect((await fetch(url, { headers })).status).toBe(204);
+  });
+
   it("closes while there is no leader, because any status but 200 is final", async () => {
     await using served = await serve();
     served.cluster.node("n1").refuseReads = new LogError("NO_QUORUM", "no leader is known");
@@ -615,7 +661,7 @@ describe("an event stream", () => {
     const socket = raw(served.urls[0], FOLLOW);
     let text = "";
     socket.on("data", (chunk) => (text += String(chunk)));
-    await until(() => text.includes("id: -1\n\n"));
+    await until(() => text.includes("event: position\nid: -1\ndata\n\n"));
     scheduler.advance(10_000);
     scheduler.advance(10_000);
     // Newer versions of Node send both heartbeats in one chunk, so lines are counted.
@@ -754,71 +800,27 @@ describe("records over HTTP", () => {
     await using served = await serve();
     const [leader, follower] = served.urls;
     const ask = async (target: string) => {
-      const head = `POST ${target} HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\n\r\na`;
+      const head = `POST ${target} HTTP/1.1\r\n${CLOSED}content-length: 1\r\n\r\na`;
       return (await raw(follower, head).toArray()).join("");
     };
     expect(await ask(`${follower}?producer=p`)).toContain(`location: ${leader}?producer=p\r\n`);
     expect(await ask("http://other.example/records")).toMatch(/^HTTP\/1.1 403 /);
   });
 
-  it("mark the end of a read for nginx, but send no chunks to a client of HTTP/1.0", async () => {
-    await using served = await serve();
-    const [url] = served.urls;
-    await post(url, "a");
-    const ask = async (headers: string) =>
-      (await raw(url, `GET /records HTTP/1.0\r\n${headers}\r\n\r\n`).toArray()).join("");
-    const proxied = await ask("host: localhost\r\nconnection: close\r\naccept: */*");
-    expect(proxied).toContain("transfer-encoding: chunked\r\n");
-    expect(proxied).toContain("x-accel-buffering: no\r\n");
-    expect(proxied).toMatch(/\}\n\r\n0\r\n\r\n$/);
-    expect(await ask("host: localhost")).toMatch(/\r\n\r\n\{.*\}\n$/);
-  });
+  it.each([BARE_READ, BARE_READ.replace("connection: close\r\n", "")])(
+    "mark the end of %j",
+    async (head) => {
+      await using served = await serve();
+      const [url] = served.urls;
+      await post(url, "a");
 
-  it("state their length if a request may be from nginx or from a plain socket", async () => {
-    await using served = await serve();
-    const [url] = served.urls;
-    for (let page = 0; page < 3; page++) await post(url, `${"é".repeat(70_000)}\n`.repeat(2));
-    for (const query of ["", "?from=1&limit=3", "?from=@1&to=5", "?from=end"]) {
-      const headers = "host: localhost\r\nconnection: close";
-      const request = `GET /records${query} HTTP/1.0\r\n${headers}\r\n\r\n`;
-      const answer = (await raw(url, request).setEncoding("utf8").toArray()).join("");
-      const [head, body] = answer.split("\r\n\r\n");
-      expect(body).toBe(await (await fetch(url + query)).text());
-      expect(head).toContain(`content-length: ${Buffer.byteLength(body)}\r\n`);
-    }
-  });
+      const answer = (await raw(url, head).toArray()).join("");
 
-  it("state the length of an answer of 30 MB, but do not hold back a longer one", async () => {
-    await using served = await serve();
-    const [url] = served.urls;
-    // Each of these bytes takes six in JSON.
-    const append = (count: number) => post(url, `${"\x01".repeat(100_000)}\n`.repeat(count));
-    await append(50);
-    const [head, body = ""] = (await raw(url, BARE_READ).toArray()).join("").split("\r\n\r\n");
-    expect(head).toContain(`content-length: ${body.length}\r\n`);
-    await append(10);
-    const answer = (await raw(url, BARE_READ).toArray()).join("");
-    expect(answer.slice(0, 500)).toContain("transfer-encoding: chunked\r\n");
-    const offsets = [...answer.matchAll(/"offset":(\d+)/g)].map(([, offset]) => Number(offset));
-    expect(offsets).toEqual(Array.from({ length: 60 }, (_, at) => at));
-    expect(answer.endsWith(LAST_CHUNK)).toBe(true);
-  });
-
-  it("are whole for nginx if a compaction removes records that were just read", async () => {
-    await using served = await serve();
-    const [url] = served.urls;
-    for (const value of ["a", "b", "c"]) await post(url, value);
-    const whole = await (await fetch(url)).text();
-    const node = served.cluster.node("n1");
-    const readLog = node.read.bind(node);
-    // Every read after the first finds only the last record.
-    vi.spyOn(node, "read")
-      .mockImplementation((_, ...rest) => readLog(Offset(2), ...rest))
-      .mockImplementationOnce(readLog);
-    const [head, body] = (await raw(url, BARE_READ).toArray()).join("").split("\r\n\r\n");
-    expect(body).toBe(whole);
-    expect(head).toContain(`content-length: ${whole.length}\r\n`);
-  });
+      expect(answer).toContain("transfer-encoding: chunked\r\n");
+      expect(answer).toContain("x-accel-buffering: no\r\n");
+      expect(answer).toMatch(/\}\n\r\n0\r\n\r\n$/);
+    },
+  );
 
   it("end where they began to, although a compaction has passed that end", async () => {
     await using served = await serve();
@@ -837,10 +839,7 @@ describe("records over HTTP", () => {
     expect(answer.match(/"value":"\w+"/g)).toEqual(['"value":"old"']);
   });
 
-  it.each([
-    ["CORRUPT", /^HTTP\/1.1 200 .*transfer-encoding: chunked.*"value":"a"[^\n]*\n\r\n$/s],
-    ["OFFSET_TRIMMED", /^HTTP\/1.1 4.*"OFFSET_TRIMMED"/s],
-  ] as const)("do not look whole to nginx if the read ends with %s", async (code, expected) => {
+  it.each(["CORRUPT", "OFFSET_TRIMMED"] as const)("do not look whole after %s", async (code) => {
     await using served = await serve();
     const [url] = served.urls;
     for (const value of ["a", "b"]) await post(url, value);
@@ -849,7 +848,11 @@ describe("records over HTTP", () => {
     vi.spyOn(node, "read").mockImplementation((from, _, ...rest) =>
       from === 0 ? readLog(from, 1, ...rest) : Promise.reject(new LogError(code, "it is gone")),
     );
-    expect((await raw(url, BARE_READ).toArray()).join("")).toMatch(expected);
+
+    const answer = (await raw(url, BARE_READ).toArray()).join("");
+
+    expect(answer).toContain("transfer-encoding: chunked\r\n");
+    expect(answer).not.toContain(LAST_CHUNK);
   });
 
   it("send no 100 to a client of HTTP/1.0", async () => {

@@ -46,7 +46,7 @@ function raw(address: string, bytes: string): Promise<string> {
   const [host = "", port] = address.split(":");
   return new Promise((resolve, reject) => {
     let answer = "";
-    const socket = connect(Number(port), host, () => socket.end(bytes));
+    const socket = connect(Number(port), host, () => socket.write(bytes));
     socket.on("data", (chunk) => (answer += chunk.toString()));
     socket.on("error", reject).on("close", () => resolve(answer));
   });
@@ -133,7 +133,10 @@ describe("the HTTP pages", () => {
     ["GET /livez HTTP/1.1\r\nexpect: more", 417],
   ])("answer %j with %i", async (start, status) => {
     await using served = await serve();
-    const answer = await raw(served.http.address, `${start}\r\nhost: localhost\r\n\r\n`);
+    const answer = await raw(
+      served.http.address,
+      `${start}\r\nhost: localhost\r\nconnection: close\r\n\r\n`,
+    );
     expect(answer).toMatch(`HTTP/1.1 ${status} `);
   });
 

@@ -1,14 +1,12 @@
 import { describe, expect, it, vi } from "vitest";
 import { deferred } from "../../../src/common/promises.ts";
-import { turns, until } from "../../support/until.ts";
-import { serve } from "./raw-callers.ts";
+import { until } from "../../support/until.ts";
+import { PROBE, serve } from "./raw-callers.ts";
 
-/** These are the only headers that tell each of these callers from a script. */
-const LIBRARIES = [
+const CALLERS = [
   ["Node's bare http.request", "connection: keep-alive"],
-  ["Python's urllib", "accept-encoding: identity\r\nconnection: close"],
-  ["curl", "user-agent: curl/7.88.1"],
-  ["a proxy", "x-forwarded-for: 127.0.0.1"],
+  ["curl with a name of its own", "user-agent: shop/1.0\r\naccept: */*"],
+  ["a script", "connection: close"],
 ];
 
 function requestWith(headers: string, start: string, body = ""): string {
@@ -16,7 +14,7 @@ function requestWith(headers: string, start: string, body = ""): string {
   return `${head}\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
 }
 
-describe.each(LIBRARIES)("When %s gives up", (_, headers) => {
+describe.each(CALLERS)("When %s gives up", (_, headers) => {
   it("a follower that wakes from a stall does not pass its append on", async () => {
     const { follower, post, send, stored } = await serve();
     const admit = vi.spyOn(follower.connections, "admit");
@@ -30,6 +28,31 @@ describe.each(LIBRARIES)("When %s gives up", (_, headers) => {
     await post('{"k":1,"v":"new"}', {}, `${follower.address}${path}`);
 
     expect(stored()).toEqual(['{"k":1,"v":"new"}']);
+  });
+
+  it("a leader that wakes from a stall drops the append of a kept connection", async () => {
+    const { leader, post, send, stored } = await serve();
+    const caller = send(PROBE);
+    await caller.answered();
+
+    caller.socket.end(requestWith(headers, "POST /records", "old"));
+    await until(() => leader.connections.count === 0);
+    await post("new");
+
+    expect(caller.statuses).toEqual([200]);
+    expect(stored()).toEqual(["new"]);
+  });
+
+  it("a follower ends the request that it has passed on", async () => {
+    const { follower, leader, node, send, stored } = await serve();
+    node.autoCommit = false;
+    const caller = send(requestWith(headers, "POST /records?format=objects", "{}"), follower);
+    await until(() => stored().length === 1);
+
+    caller.socket.end();
+    await until(() => leader.connections.count === 0);
+
+    expect(caller.statuses).toEqual([]);
   });
 
   it("its append to a hung disk holds no place", async () => {
@@ -62,21 +85,3 @@ describe.each(LIBRARIES)("When %s gives up", (_, headers) => {
     expect(next.statuses).toEqual([200]);
   });
 });
-
-it.each(["accept: */*", "connection: close"])(
-  "answers a script with only %s that ends its half, however long its append takes",
-  async (header) => {
-    const { leader, node, send, stored } = await serve();
-    const admit = vi.spyOn(leader.connections, "admit");
-    node.autoCommit = false;
-    const caller = send(requestWith(header, "POST /records", "a"));
-
-    caller.socket.end();
-    await until(() => stored().length === 1 && admit.mock.calls[0][0].readableEnded);
-    await turns(10);
-    node.commitAll();
-    await caller.ended();
-
-    expect(caller.statuses).toEqual([200]);
-  },
-);

@@ -5,10 +5,6 @@ import { MAX_UPLOAD_BYTES } from "../../../src/service/http/capacity.ts";
 import { turns, until } from "../../support/until.ts";
 import { appendOf, FOLLOW, KEPT, PROBE, serve } from "./raw-callers.ts";
 
-function probeWith(headers: string): string {
-  return `GET /livez HTTP/1.1\r\nhost: localhost\r\n${headers}\r\n\r\n`;
-}
-
 describe("A connection of the HTTP port", () => {
   it("carries appends, reads and probes, and announces its idle time", async () => {
     const { send } = await serve();
@@ -37,8 +33,6 @@ describe("A connection of the HTTP port", () => {
   it.each([
     ["HTTP/1.0", `GET /livez HTTP/1.0\r\n${KEPT}\r\n`],
     ["Connection: close", "GET /livez HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"],
-    ["the bare request of a script", "GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n"],
-    ["a script that gives its name", probeWith("user-agent: my-check/1.0\r\naccept: */*")],
   ])("ends after one answer to %s", async (_, text) => {
     const { send } = await serve();
 
@@ -49,16 +43,10 @@ describe("A connection of the HTTP port", () => {
     expect(caller.received).toMatch(/connection: close/i);
   });
 
-  it.each([
-    "user-agent: curl/7.88.1",
-    "user-agent: Go-http-client/1.1",
-    "user-agent: Java-http-client/17.0.15",
-    "accept-encoding: gzip",
-    "x-forwarded-for: 127.0.0.1",
-  ])("stays open for a library or a proxy that sends %s", async (header) => {
+  it("stays open for a request of HTTP/1.1 without further headers", async () => {
     const { send } = await serve();
 
-    const caller = send(probeWith(header));
+    const caller = send("GET /livez HTTP/1.1\r\nhost: localhost\r\n\r\n");
     await caller.answered();
 
     expect(caller.received).toMatch(/connection: keep-alive/i);
@@ -110,7 +98,7 @@ describe("A connection of the HTTP port", () => {
     // The end of the connection takes long, so the node still reads the second request.
     socket._final = () => undefined;
 
-    caller.socket.write(appendOf("first").replace("connection: keep-alive\r\n", ""));
+    caller.socket.write(appendOf("first").replace("keep-alive", "close"));
     await caller.answered();
     caller.socket.write(appendOf("behind"));
     await until(() => socket.bytesRead === caller.socket.bytesWritten);
@@ -118,24 +106,6 @@ describe("A connection of the HTTP port", () => {
 
     expect(caller.received).toMatch(/connection: close/i);
     expect(stored()).toEqual(["first", "later"]);
-  });
-
-  it.each([
-    ["the metrics", "GET /metrics HTTP/1.0\r\n\r\n", /^HTTP\/1.1 200 /],
-    ["an append", appendOf("a").replace("keep-alive", "close"), /"records":1/],
-    ["two appends", appendOf("a") + appendOf("b"), /"records":1.*"records":1/s],
-    ["a read", "GET /records HTTP/1.1\r\nhost: localhost\r\n\r\n", /\r\n0\r\n\r\n$/],
-  ])("answers a caller that ends its half after it asks for %s", async (_, text, answer) => {
-    const { node, send } = await serve();
-    // A scrape takes several turns, as on a node with many logs.
-    vi.spyOn(node.reportPace, "isDue").mockReturnValue(true);
-    vi.spyOn(node.reportPace, "nextTurn").mockImplementation(() => turns(10));
-
-    const caller = send(text);
-    caller.socket.end();
-    await caller.ended();
-
-    expect(caller.received).toMatch(answer);
   });
 
   it("gives up the search for a key when its caller leaves", async () => {
@@ -151,18 +121,6 @@ describe("A connection of the HTTP port", () => {
 
     await until(() => search.mock.calls[0][1]?.signal?.aborted === true);
     expect(reader.statuses).toEqual([]);
-  });
-
-  it("answers the next request of a caller that ends its half after a read of a key", async () => {
-    const { send, stored } = await serve();
-    const caller = send(PROBE.replace("/livez", "/records?key=rare"));
-    await until(() => caller.received.endsWith("0\r\n\r\n"));
-
-    caller.socket.end(appendOf("a").replace("keep-alive", "close"));
-    await caller.ended();
-
-    expect(caller.statuses).toEqual([200, 200]);
-    expect(stored()).toEqual(["a"]);
   });
 
   it("ends at once when the reader of an event stream leaves", async () => {
@@ -270,8 +228,8 @@ describe("The HTTP port", () => {
     expect((await post("\n".repeat(10_001))).statusCode).toBe(429);
     expect((await post(gzipSync(large), { "content-encoding": "gzip" })).statusCode).toBe(429);
 
-    holders[0].socket.end("x".repeat(2_000_000));
-    await holders[0].ended();
+    holders[0].socket.write("x".repeat(2_000_000));
+    await holders[0].answered(2);
     expect((await post(large)).statusCode).toBe(200);
   });
 

@@ -11,7 +11,7 @@ import { HeldFolder, inodeIn } from "./node-held-folder.ts";
 import { explainedError, failing } from "./node-io-error.ts";
 import { isOwnClaim, ownClaim } from "./node-own-claims.ts";
 import { identify, type ProcessIdentity, readText, verdictOn } from "./node-process-identity.ts";
-import { refuseLinks } from "./node-shared-files.ts";
+import { firstLinkIn, type Place, takeLinkedFolders } from "./node-shared-files.ts";
 
 /*
  * Node.js has no file locks, so the lock is a socket in the directory. Only users who may write
@@ -43,12 +43,6 @@ const MAX_SOCKET_BASE_BYTES = 103 - 40;
 const NO_SOCKETS: ReadonlySet<string> = new Set([
   ...["EPERM", "ENOTSUP", "EOPNOTSUPP", "ENOSYS", "EINVAL", "ENAMETOOLONG"],
 ]);
-
-/** A directory, and the path by which this process reaches it. */
-interface Place {
-  readonly directory: string;
-  readonly at: string;
-}
 
 interface HeldPlace extends Place {
   readonly folder: HeldFolder;
@@ -84,8 +78,9 @@ export async function lockDirectory(directory: string, options?: LockOptions): P
 
 /**
  * Locks a folder for this process. The file `LOCK` names the owner, for error messages and for
- * older programs that do not know claims. If the file system does not support sockets, the lock
- * consists only of `LOCK` and the old name (see {@link takeOldName}).
+ * copies of the folder. If the file system does not support sockets, the lock consists of `LOCK`
+ * and an abstract socket.
+ * @throws FatalError("config") if another directory may write the same files
  * @throws InUseError
  */
 export async function lockFolder(
@@ -106,64 +101,61 @@ export async function lockFolder(
 }
 
 async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLock> {
-  const { directory } = place;
   const withdraw = await claim(place);
   const claimed = withdraw !== undefined;
-
-  let oldName: net.Server | undefined;
-  const releaseAll = async () => {
-    if (oldName !== undefined) await close(oldName);
-    await withdraw?.();
-  };
+  const giveBack = withdraw ?? (await takeAbstractSocket(place));
 
   try {
-    oldName = await takeOldName(place, claimed);
-
     const holder = await readHolder(place);
-    if (holder !== undefined) {
-      const file = path.join(directory, LOCK_FILE);
-      // If an invisible process holds the old name, it is either an unrelated process, or the first
-      // version of Balsa in another container, which has written `LOCK`.
-      const elsewhere = claimed && oldName === undefined && (await mayBeElsewhere(holder));
-      const verdict = await verdictOn(holder);
-      const isOfHere = holder.inode === (await inodeOf(place));
-      // A thread of this process has ended without a release, and its claim has gone with it.
-      const isOfEndedThread = claimed && holder.pid === process.pid && isOfHere;
-      if (elsewhere || (verdict === "running" && !isOfEndedThread)) {
-        if (!isAlone || !holder.claimed || isOfHere) throw inUse(directory, holder.pid);
-        await refuseUnlessSeparate(place, holder, claimed);
-      }
-      // A holder that had a claim is dead if nothing listens on it, even if its pid has been
-      // reused.
-      if (verdict === "unknown" && !(claimed && holder.claimed)) {
-        throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
-      }
-    }
-
-    await refuseLinks(place.at, directory);
+    if (holder !== undefined) await refuseIfHeld(place, holder, { claimed, isAlone });
+    await takeLinkedFolders(place);
     await writeHolder(place, claimed);
-    // The first version takes the old name and then reads `LOCK`. So either it sees our `LOCK`, or
-    // this second attempt sees it.
-    oldName ??= await takeOldName(place, claimed);
   } catch (error) {
-    await releaseAll();
+    await giveBack();
     throw error;
   }
 
   return {
     async release() {
       await removeOwn(place, LOCK_FILE);
-      await releaseAll();
+      await giveBack();
     },
   };
 }
 
-/** Throws unless the directory is a copy of the one that `holder` uses. */
-async function refuseUnlessSeparate(place: Place, holder: Holder, claimed: boolean): Promise<void> {
+/** Throws unless the process that `LOCK` names has ended, or uses only files of its own. */
+async function refuseIfHeld(
+  place: Place,
+  holder: Holder,
+  { claimed, isAlone }: { readonly claimed: boolean; readonly isAlone: boolean },
+): Promise<void> {
+  const { directory } = place;
+  const file = path.join(directory, LOCK_FILE);
+  const verdict = await verdictOn(holder);
+  // A holder that had a claim is dead if nothing listens on it, even if its pid has been reused.
+  if (verdict === "unknown" && !(claimed && holder.claimed)) {
+    throw inUse(directory, holder.pid, `if that is not a Balsa node, remove ${file}`);
+  }
+
+  const isOfHere = holder.inode === (await inodeOf(place));
+  // A thread of this process has ended without a release, and its claim has gone with it.
+  const isOfEndedThread = claimed && holder.pid === process.pid && isOfHere;
+  if (verdict !== "running" || isOfEndedThread) return;
+  if (!isAlone || !holder.claimed || isOfHere) throw inUse(directory, holder.pid);
+
+  await refuseLinksOf(place, holder);
   // A copy on another device looks like another mount of the same files.
-  if (claimed && (await isCopied(holder, place))) return;
-  const file = path.join(place.directory, LOCK_FILE);
-  throw inUse(place.directory, holder.pid, `remove ${file} if this directory is a copy`);
+  if (!claimed || !(await isCopied(holder, place))) {
+    throw inUse(directory, holder.pid, `remove ${file} if this directory is a copy`);
+  }
+}
+
+/** A running original may use a linked folder without having marked it as its own. */
+async function refuseLinksOf(copy: Place, { pid }: Holder): Promise<void> {
+  const link = await firstLinkIn(copy);
+  if (link === undefined) return;
+  const cause = `${link} may be shared with the original`;
+  throw inUse(copy.directory, pid, `make a full copy with cp -RL, because ${cause}`);
 }
 
 /** Deletes a file of the lock. A file that stays is harmless, as it is after a crash. */
@@ -237,8 +229,10 @@ async function refuseIfClaimed(place: Place, socketBase: string): Promise<void> 
 /** Returns the error for a directory in which the claim `winner` is alive. */
 async function claimedBy(place: Place, winner: string): Promise<InUseError> {
   // The winner may not have written `LOCK` yet.
-  if (isOwnClaim(winner)) return inUse(place.directory, process.pid);
+  return isOwnClaim(winner) ? inUse(place.directory, process.pid) : inUseByHolder(place);
+}
 
+async function inUseByHolder(place: Place): Promise<InUseError> {
   const holder = await readHolder(place);
   // The pid in `LOCK` may be stale or belong to another container.
   const isThis = holder !== undefined && (await verdictOn(holder)) === "running";
@@ -352,61 +346,16 @@ function connectError(name: string): Promise<string | undefined> {
 }
 
 /**
- * Takes the "old name", the abstract socket that the first version of Balsa used as its lock, so
- * that the first version cannot start beside this process. Any process on the machine can take the
- * name, so its owner counts only if it could write to the directory.
- * @returns undefined outside Linux, or if an unrelated process has the name. Such a process also
- *   keeps the first version from starting.
+ * Takes a name outside the file system, which only Linux has, and returns a function that gives it
+ * back. `LOCK` alone would let in two processes that start together.
  */
-async function takeOldName(
-  { at, directory }: Place,
-  claimed: boolean,
-): Promise<net.Server | undefined> {
-  if (process.platform !== "linux") return undefined;
+async function takeAbstractSocket(place: Place): Promise<() => Promise<void>> {
+  if (process.platform !== "linux") return () => Promise.resolve();
 
-  const { dev, ino, uid } = await failing("look at", directory, fs.stat(at));
-  const name = `balsa-${dev}-${ino}`;
-  for (;;) {
-    const server = await listenOn(`\0${name}`);
-    if (typeof server !== "string") return server;
-    if (server !== "EADDRINUSE") throw ioError("lock", directory, server);
-
-    const table = await readText("/proc/net/unix");
-    if (table === undefined) throw inUse(directory, undefined);
-    const inode = inodeOfAbstract(name, table);
-    if (inode === undefined) continue;
-
-    const pid = await ownerOfSocket(inode, new Set([0, uid, process.getuid?.()]));
-    if (pid !== undefined || !claimed) throw inUse(directory, pid);
-    return undefined;
-  }
-}
-
-/** Returns the inode of the abstract socket, or undefined if no process has the name any more. */
-function inodeOfAbstract(name: string, table: string): string | undefined {
-  // The name is in the last column, and "@" stands for the zero bytes before and after it.
-  const line = table.split("\n").find((each) => each.replace(/@+$/, "").endsWith(` @${name}`));
-  return line?.split(/\s+/)[6];
-}
-
-/** Returns the pid of the process that has the socket open, if it belongs to one of `users`. */
-async function ownerOfSocket(
-  inode: string,
-  users: ReadonlySet<number | undefined>,
-): Promise<number | undefined> {
-  for (const pid of await fs.readdir("/proc")) {
-    if (!/^\d+$/.test(pid)) continue;
-    const folder = `/proc/${pid}/fd`;
-    const owner = await fs.stat(folder).catch(() => undefined);
-    if (!users.has(owner?.uid)) continue;
-
-    for (const descriptor of await fs.readdir(folder).catch(() => [])) {
-      if ((await fs.readlink(`${folder}/${descriptor}`).catch(() => "")) === `socket:[${inode}]`) {
-        return Number(pid);
-      }
-    }
-  }
-  return undefined;
+  const server = await listenOn(`\0balsa-${(await inodeOf(place)).replace(":", "-")}`);
+  if (typeof server !== "string") return () => close(server);
+  if (server !== "EADDRINUSE") throw ioError("lock", place.directory, server);
+  throw await inUseByHolder(place);
 }
 
 /** The fourth word of a `LOCK` whose process had a claim. */
@@ -414,7 +363,7 @@ const CLAIMED = "claimed";
 
 /** The owner of a directory. */
 interface Holder extends ProcessIdentity {
-  /** Whether the owner had a claim. The first version of Balsa did not use claims. */
+  /** Whether the owner had a claim. */
   readonly claimed: boolean;
   /** The device and inode of the directory that it has claimed. Releases up to 0.6.0 omit them. */
   readonly inode: string | undefined;
@@ -470,10 +419,6 @@ async function writeHolder(place: Place, claimed: boolean): Promise<void> {
   }
 }
 
-async function mayBeElsewhere({ claimed, bootId }: Holder): Promise<boolean> {
-  return !claimed && bootId !== undefined && bootId === (await identify(process.pid)).bootId;
-}
-
 /**
  * Returns the id of the process that is known to hold the directory's lock, without touching the
  * lock.
@@ -494,4 +439,11 @@ export async function hasCopiedLock(directory: string): Promise<boolean> {
   const holder = await readHolder(place).catch(() => undefined);
   if (holder === undefined || !(await isCopied(holder, place))) return false;
   return (await verdictOn(holder)) === "running";
+}
+
+/** @throws InUseError if a directory with a copied `LOCK` may share a file with its original. */
+export async function refuseSharedCopy(directory: string): Promise<void> {
+  const place = { directory, at: directory };
+  const holder = await readHolder(place);
+  if (holder !== undefined) await refuseLinksOf(place, holder);
 }

@@ -11,14 +11,12 @@ import {
   unlink,
   writeFile,
 } from "node:fs/promises";
-import { createServer } from "node:net";
+import { createServer, type ListenOptions, Server } from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { hasCopiedLock, lockDirectory, runningHolderOf } from "../../src/storage/node-lock.ts";
 import { identify, type ProcessIdentity } from "../../src/storage/node-process-identity.ts";
-
-const NOBODY = 65534;
 
 let directory = "";
 let child: ChildProcess | undefined;
@@ -29,8 +27,7 @@ beforeEach(async () => {
 });
 
 afterEach(async () => {
-  // Wait until the process is gone. The next directory may get this one's inode, and with it the
-  // name of the socket that the process still holds.
+  vi.restoreAllMocks();
   if (child !== undefined && child.exitCode === null && child.signalCode === null) {
     child.kill("SIGKILL");
     await once(child, "exit");
@@ -40,11 +37,8 @@ afterEach(async () => {
 });
 
 /** A process that runs until the test is over. */
-async function anotherProcess(
-  script = "console.log('ready'); setInterval(() => {}, 1000)",
-  uid = process.getuid?.() ?? 0,
-) {
-  child = spawn(process.execPath, ["-e", script], { stdio: ["ignore", "pipe", "inherit"], uid });
+async function anotherProcess(script = "console.log('ready'); setInterval(() => {}, 1000)") {
+  child = spawn(process.execPath, ["-e", script], { stdio: ["ignore", "pipe", "inherit"] });
   if (child.stdout !== null) await once(child.stdout, "data");
   return child;
 }
@@ -109,44 +103,25 @@ describe("the lock of a data directory", () => {
     expect(await readFile(lockFile(), "utf8")).toContain(`${pid}`);
   });
 
-  it.runIf(isLinux)(
-    "is refused while a process of the first version has it, even without LOCK",
-    async () => {
-      const { dev, ino } = await stat(directory);
-      const name = `"\\0balsa-${dev}-${ino}"`;
-      await anotherProcess(
-        `require("node:net").createServer().listen(${name}, () => console.log("on"))`,
-      );
-      await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${child?.pid}`);
-    },
-  );
+  it.runIf(isLinux)("is given to one of many if the file system has no sockets", async () => {
+    const { listen } = Server.prototype as { listen: (options: ListenOptions) => Server };
+    vi.spyOn(Server.prototype, "listen").mockImplementation(function (this: Server, ...given) {
+      const [options] = given as [ListenOptions];
+      if (options.path?.startsWith("\0")) return Reflect.apply(listen, this, given) as Server;
+      this.emit("error", Object.assign(new Error("no sockets"), { code: "EOPNOTSUPP" }));
+      return this;
+    });
 
-  it.runIf(isLinux)("stops the first version, which takes an abstract socket", async () => {
-    const lock = await lockDirectory(directory);
-    const { dev, ino } = await stat(directory);
-    const [error] = await once(createServer().listen(`\0balsa-${dev}-${ino}`), "error");
-    expect(error).toMatchObject({ code: "EADDRINUSE" });
-    await lock.release();
+    const all = await Promise.allSettled(Array.from({ length: 5 }, () => lockDirectory(directory)));
+    const locks = all.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
+    expect(locks.length).toBe(1);
+
+    // The abstract socket alone refuses another process.
+    await unlink(lockFile());
+    await expect(lockDirectory(directory)).rejects.toThrow("is in use by another process");
+    await locks[0]?.release();
+    await (await lockDirectory(directory)).release();
   });
-
-  // Only root can switch to another user temporarily.
-  it.runIf(isLinux && process.getuid?.() === 0)(
-    "ignores a stranger with the old name",
-    async () => {
-      const { dev, ino } = await stat(directory);
-      const name = `"\\0balsa-${dev}-${ino}"`;
-      await anotherProcess(
-        `require("node:net").createServer().listen(${name}, () => console.log("on"))`,
-        NOBODY,
-      );
-      const lock = await lockDirectory(directory);
-      await expect(lockDirectory(directory)).rejects.toThrow(`is in use by process ${process.pid}`);
-      await lock.release();
-      // The `LOCK` may belong to a process of the first version in another container.
-      await writeFile(lockFile(), `999999999 1 ${(await identify(process.pid)).bootId}\n`);
-      await expect(lockDirectory(directory)).rejects.toThrow("is in use by process 999999999");
-    },
-  );
 
   it("is given to one of many processes that start at once, despite dead claims", async () => {
     for (let round = 0; round < 20; round++) {

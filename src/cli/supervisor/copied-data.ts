@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { portOf } from "../../common/address.ts";
 import { LOCK_FILE } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { hasCopiedLock } from "../../storage/node-lock.ts";
+import { hasCopiedLock, refuseSharedCopy } from "../../storage/node-lock.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { connectError } from "../connection/reachability.ts";
 import { stateIn } from "../directories/directory-state.ts";
@@ -50,11 +50,13 @@ export async function requireOwnAddresses({ directory, processes }: LocalCluster
  * Lets the nodes start on data that was copied from a running cluster.
  * @throws Failure if they may join the original. Once the members have changed, the addresses in
  *   the log count, and not those in the config files.
+ * @throws InUseError if they may share a file with the original.
  */
 export async function adoptCopiedData({ processes }: LocalCluster): Promise<void> {
   const copies: string[] = [];
   for (const { dataDirectory } of processes) {
     if (!(await hasCopiedLock(dataDirectory))) continue;
+    await refuseSharedCopy(dataDirectory);
 
     const state = await stateIn(dataDirectory, new Journals(nodeFileSystem)).catch(() => undefined);
     if (state === undefined || state.configuration !== undefined) {

@@ -2,6 +2,8 @@
 export const LOCK_FILE = "LOCK";
 /** The name prefix of the sockets of processes that hold or request the directory's lock. */
 export const CLAIM_PREFIX = "LOCK.";
+/** In a folder that a data directory links to, this file has the path of that directory. */
+export const LINK_OWNER_FILE = ".balsa-owner";
 export const IDENTITY_FILE = "identity";
 export const HARD_STATE_FILE = "hard-state";
 export const KNOWN_DISKS_FILE = "disks";

@@ -2,6 +2,7 @@ import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Options } from "@grpc/proto-loader";
 import protobuf from "protobufjs/light.js";
 import { keepHiddenClass } from "../common/hidden-classes.ts";
+import { invalid } from "../common/errors.ts";
 import type { CallName, MethodOf } from "./call-network.ts";
 import type { AdminService } from "./messages/admin-messages.ts";
 import {
@@ -42,8 +43,8 @@ type Schema = ReturnType<typeof schemaOf>;
  * server stores batches without decoding them, and its client encodes them itself.
  */
 function withRawBatches(schema: Schema): Schema {
-  const raw = (key: string, value: unknown) =>
-    key === "type" && value === "RecordBatch" ? "bytes" : value;
+  const raw = (_key: string, value: Partial<protobuf.IField> | null) =>
+    value?.type === "RecordBatch" ? { ...value, type: "bytes", options: { isBatch: true } } : value;
   return JSON.parse(JSON.stringify(schema), raw) as Schema;
 }
 
@@ -75,7 +76,11 @@ export function stockService(
       requestStream: method.requestStream === true,
       responseStream: method.responseStream === true,
       requestSerialize: (message) => encode(request(), message),
-      requestDeserialize: (bytes) => decode(request(), bytes),
+      requestDeserialize(bytes) {
+        const message = decode(request(), bytes);
+        refuseSplitFields(request(), bytes);
+        return message;
+      },
       responseSerialize: (message) => encode(response(), message),
       responseDeserialize: (bytes) => decode(response(), bytes),
     };
@@ -92,6 +97,36 @@ function encode(type: protobuf.Type, message: object): Buffer {
 
 function decode(type: protobuf.Type, bytes: Buffer): object {
   return type.toObject(type.decode(bytes), DECODING);
+}
+
+/**
+ * Refuses a message in which a single embedded message, such as a batch, comes twice. In protobuf,
+ * its parts count together, but protobufjs keeps only the last one.
+ * @throws LogError INVALID_ARGUMENT
+ */
+function refuseSplitFields(type: protobuf.Type, bytes: Uint8Array): void {
+  const reader = protobuf.Reader.create(bytes);
+  const seen: protobuf.Field[] = [];
+  while (reader.pos < reader.len) {
+    const tag = reader.uint32();
+    const field = type.fieldsById[tag >>> 3];
+    const inner = field?.resolvedType instanceof protobuf.Type ? field.resolvedType : undefined;
+    if (field === undefined || (inner === undefined && field.options?.["isBatch"] !== true)) {
+      reader.skipType(tag & 7);
+      continue;
+    }
+
+    if (seen.includes(field)) {
+      throw invalid(
+        `${type.name} has the field "${field.name}" twice`,
+        "send it once, with all its content: do not join encoded messages",
+      );
+    }
+    if (!field.repeated) seen.push(field);
+
+    const content = reader.bytes();
+    if (inner !== undefined) refuseSplitFields(inner, content);
+  }
 }
 
 function loadService(file: string, name: string): Record<string, Method<object, object>> {

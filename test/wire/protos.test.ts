@@ -126,3 +126,31 @@ describe("invalid bytes", () => {
     },
   );
 });
+
+describe("A request in which an embedded message comes twice", () => {
+  const field = (tag: number, ...parts: Uint8Array[]) => {
+    const content = Buffer.concat(parts);
+    return Buffer.concat([Buffer.of(tag, content.length), content]);
+  };
+  const records = encodeRecordBatch([{ key: undefined, value: Buffer.from("a"), headers: [] }]);
+  const [batch, results] = [field(0x0a, records), field(0x1a, records)];
+  const id = field(0x0a, Buffer.of(0x08, 0, 0x10, 1, 0x18, 0));
+
+  it.each([
+    ["Append", "batch", Buffer.concat([batch, batch])],
+    ["AppendStream", "batch", field(0x12, batch, batch)],
+    ["AppendStream", "open", Buffer.concat([field(0x0a, Buffer.of(0x08, 1)), field(0x0a)])],
+    ["Work", "results", field(0x12, id, results, results)],
+  ] as const)("is refused, because a part would be lost: %s with %s", (call, name, bytes) => {
+    expect(logService()[call].requestDeserialize(bytes)).toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining(`has the field "${name}" twice`),
+    });
+  });
+
+  it("is accepted if the field is a list", () => {
+    const append = field(0x12, batch);
+    const bytes = Buffer.concat([field(0x0a), append, append]);
+    expect(accept(logService().AppendStream.requestDeserialize(bytes)).appends).toHaveLength(2);
+  });
+});

@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { isWildcardAddress, portOf } from "../../common/address.ts";
+import { textOf } from "../../common/text-decoder.ts";
 import {
   type ClusterFile,
   clusterFilePath,
@@ -50,7 +51,7 @@ export function projectIn(directory: string, mustOwn: boolean): Project | undefi
     return { directory, file: { ...file, endpoints: file.endpoints.map(localAddress) } };
   }
 
-  const procfile = has(procfilePath) ? readFileSync(procfilePath, "utf8") : "";
+  const procfile = has(procfilePath) ? textOf(readFileSync(procfilePath)) : "";
   if (procfile.split("\n").some(mentionsNode)) return { directory, procfile };
   return has(lastRunPath(directory)) ? { directory } : undefined;
 }

@@ -44,7 +44,6 @@ interface InputOptions {
 export class InputNotes {
   #withoutKey = 0;
   #firstWithoutKey = "";
-  #delimiterNote: string | undefined;
   #arrayNote: string | undefined;
 
   get warnings(): readonly string[] {
@@ -52,7 +51,7 @@ export class InputNotes {
       `${pluralize(this.#withoutKey, "record")} got no key, first ${this.#firstWithoutKey}: ` +
       "the --key-delimiter is not in it";
     const ofKeys = this.#withoutKey === 0 ? [] : withoutKey;
-    return [this.#delimiterNote ?? [], ofKeys, this.#arrayNote ?? []].flat();
+    return [ofKeys, this.#arrayNote ?? []].flat();
   }
 
   /**
@@ -65,13 +64,6 @@ export class InputNotes {
       this.#arrayNote =
         "the input looks like a JSON array, and is stored by lines: " + WITH_OBJECTS;
     }
-  }
-
-  hasBothKeyDelimiters(isLiteral: boolean): void {
-    this.#delimiterNote =
-      "the first line with a key has the --key-delimiter both as text and as bytes, " +
-      `and keys end at the ${isLiteral ? "text" : "bytes"}: ` +
-      String.raw`to choose, write '\x09' for a tab, or '\x5ct' for a backslash and a t`;
   }
 
   /** @param name the place of the record in the input, such as `line 3` */
@@ -204,12 +196,7 @@ class Gatherer {
     this.#key = key === undefined ? undefined : Buffer.from(key);
     this.#headers = headers.length === 0 ? undefined : new Map(headers);
     this.#tombstone = tombstone;
-    this.#delimiter =
-      keyDelimiter === undefined
-        ? undefined
-        : new KeyDelimiter(keyDelimiter, (isLiteral) =>
-            this.#notes?.hasBothKeyDelimiters(isLiteral),
-          );
+    this.#delimiter = keyDelimiter === undefined ? undefined : new KeyDelimiter(keyDelimiter);
     this.#maxRecords = Math.min(maxRecords, BATCH_RECORDS);
   }
 

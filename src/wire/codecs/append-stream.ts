@@ -104,7 +104,7 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
 
   while (reader.at < end) {
     const tag = reader.tag();
-    if (tag === BATCH) batch = reader.view();
+    if (tag === BATCH && batch === NO_BYTES) batch = reader.view();
     else if (tag === RECORD_COUNT) recordCount = uint32(reader);
     else if (tag === SEQUENCE) sequence = readCounter(reader);
     else if (tag === NEXT_OFFSET) expectNextOffset = readCounter(reader);

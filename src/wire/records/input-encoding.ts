@@ -98,14 +98,15 @@ export class TextLines {
   rest(): Buffer | undefined {
     const rest = this.#splitter.rest();
     if (rest === undefined || this.#isBinary) return rest;
-    if (!this.#hasLine && rest.includes(CARRIAGE_RETURN)) {
+
+    // A shell's `$(cat FILE)` leaves the `\r` of the last line.
+    const line = withoutReturn(withoutMark(rest));
+    if (!this.#hasLine && line.includes(CARRIAGE_RETURN)) {
       throw invalid(
         String.raw`the lines of the input end with \r alone`,
         String.raw`end them with \n; ${this.#asBytes} stores the input as it is`,
       );
     }
-    // A shell's `$(cat FILE)` leaves the `\r` of the last line.
-    const line = withoutReturn(withoutMark(rest));
     return line.length > 0 ? line : undefined;
   }
 

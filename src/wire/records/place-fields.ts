@@ -6,6 +6,7 @@ const OF_RECORD: ReadonlySet<string> = new Set([
   "timestamp",
   "producer",
   "location",
+  "lookup",
   "attempt",
 ]);
 

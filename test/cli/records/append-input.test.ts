@@ -1,4 +1,5 @@
 import { Readable } from "node:stream";
+import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { batchesOfLines, InputNotes } from "../../../src/cli/records/append-input.ts";
 import { MAX_RECORD_BYTES } from "../../../src/common/limits.ts";
@@ -8,7 +9,7 @@ const objects = (count: number) =>
   Array.from({ length: count }, () => ({ text: "x".repeat(1000) }));
 
 async function warningsFor(input: string): Promise<readonly string[]> {
-  const notes = new InputNotes(NEWLINE);
+  const notes = new InputNotes();
   const batches = batchesOfLines(Readable.from([Buffer.from(input)]), { notes }, NEWLINE);
   for await (const batch of batches) expect(batch).not.toEqual([]);
   return notes.warnings;
@@ -33,32 +34,88 @@ describe("A JSON array that is appended as lines", () => {
   });
 });
 
+type Options = Parameters<typeof batchesOfLines>[1];
+
+/** Returns the keys and values in an input that arrives in chunks of `size` bytes. */
+async function recordsIn(input: string | Buffer, options: Options, size = 64, delimiter?: number) {
+  const bytes = Buffer.from(input);
+  const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) =>
+    bytes.subarray(at * size, (at + 1) * size),
+  );
+  const records = [];
+  for await (const batch of batchesOfLines(Readable.from(chunks), options, delimiter)) {
+    records.push(...batch.map(({ key, value }) => [key?.toString(), value?.toString()]));
+  }
+  return records;
+}
+
 describe("The delimiter of the key", () => {
   it.each([
-    ["\\t", "a\t1\t2\nb\t", ["a", "1\t2", "b", ""], 0],
-    ["\t", "a\\t\t1", ["a\\t", "1"], 0],
-    ["é\\x1f\\0", "aé\u001F\u00001", ["a", "1"], 0],
-    ["\\t", "a\t1\nC:\\temp\tD:\\tmp", ["a", "1", "C:\\temp", "D:\\tmp"], 0],
-    ["\\t", "a\tC:\\temp", ["a", "C:\\temp"], 1],
-    ["\\x09", "C:\\temp\t1", ["C:\\temp", "1"], 0],
-    ["\\t", "title\na\t1", [undefined, "title", "a", "1"], 1],
-    ["\\t", "a\\t1\nb\tc\\t2\nd\t3", ["a", "1", "b\tc", "2", undefined, "d\t3"], 1],
-    ["\\t", "a\\t1\t2", ["a", "1\t2"], 1],
-    ["\\t", "a\t1\nb\\t2", ["a", "1", "b", "2"], 0],
-    ["\\", "a\\t1", ["a", "t1"], 0],
-    ["\\\\", "a\\b\\\\1", ["a\\b", "1"], 0],
-    ["\\|", "a|b\\|1", ["a|b", "1"], 0],
-  ])("%j splits %j into %j, with %i warnings", async (keyDelimiter, input, expected, warnings) => {
-    const notes = new InputNotes(NEWLINE);
-    const stream = Readable.from([Buffer.from(input)]);
-    const records = [];
-    for await (const batch of batchesOfLines(stream, { keyDelimiter, notes }, NEWLINE)) {
-      records.push(...batch);
-    }
+    ["\\t", "a\t1\t2\nb\t", ["a", "1\t2", "b", ""]],
+    ["\t", "a\\t\t1", ["a\\t", "1"]],
+    ["é\\x1f\\0", "aé\u001F\u00001", ["a", "1"]],
+    ["\\t", "C:\\temp\tD:\\tmp", ["C:\\temp", "D:\\tmp"]],
+    ["\\x5ct", "a\\t1\t2", ["a", "1\t2"]],
+    ["\\", "a\\t1", ["a", "t1"]],
+    ["\\\\", "a\\b\\\\1", ["a\\b", "1"]],
+    ["\\|", "a|b\\|1", ["a|b", "1"]],
+    ["\\t", 'a\t"text"\nb\t{"c":""}', ["a", '"text"', "b", '{"c":""}']],
+  ])("%j splits %j into %j", async (keyDelimiter, input, expected) => {
+    expect((await recordsIn(input, { keyDelimiter })).flat()).toEqual(expected);
+  });
+});
 
-    expect(records.flatMap(({ key, value }) => [key, value])).toEqual(
-      expected.map((text) => (text === undefined ? text : Buffer.from(text))),
-    );
-    expect(notes.warnings).toHaveLength(warnings);
+describe("A table of keys", () => {
+  const TABLE = "o-1\ttwo teas\no-2\tun café 🪵\no-1\t\n";
+  const WINDOWS = TABLE.replaceAll("\n", "\r\n");
+  const options = { keyDelimiter: "\\t", tombstone: true };
+
+  it.each<[string, string | Buffer]>([
+    ["a byte order mark", `\uFEFF${TABLE}`],
+    ["a mark in a later line", TABLE.replace("\n", "\n\uFEFF")],
+    ["CRLF", WINDOWS],
+    ["CRLF without its last LF", WINDOWS.slice(0, -1)],
+    ["UTF-16LE", Buffer.from(`\uFEFF${WINDOWS}`, "utf16le")],
+    ["UTF-16BE", Buffer.from(`\uFEFF${TABLE}`, "utf16le").swap16()],
+    ["blank rows", `\n${TABLE.replace("\n", "\n\t\r\n  \n")}\n`],
+  ])("gives the records of the clean file if it has %s", async (_, input) => {
+    for (const size of [1, 3, 1000]) {
+      expect(await recordsIn(input, options, size)).toEqual([
+        ["o-1", "two teas"],
+        ["o-2", "un café 🪵"],
+        ["o-1", undefined],
+      ]);
+    }
+  });
+
+  it.each<[string, string | Buffer]>([
+    ["line 1 has no key", `Orders\n${TABLE}`],
+    ["line 1 has no key", "o-1\\ttwo teas\n"],
+    ["line 2 has a cell in quotes", 'a\t1\n"b"\t2\n'],
+    ["line 1 has a cell in quotes", 'a\t"{""b"":1}"\n'],
+    ["end with \\r alone", TABLE.replaceAll("\n", "\r")],
+    ["as in UTF-16", Buffer.from(TABLE, "utf16le")],
+    ["becomes invalid", Buffer.from(`\uFEFF${TABLE}`, "utf16le").subarray(0, -1)],
+  ])("is refused: %s", async (message, input) => {
+    await expect(recordsIn(input, options)).rejects.toThrow(message);
+  });
+});
+
+describe("Lines without keys", () => {
+  const valuesIn = async (input: string | Buffer, delimiter?: number) =>
+    (await recordsIn(input, {}, 64, delimiter)).map(([, value]) => value);
+
+  it("lose only their ends and marks", async () => {
+    expect(await valuesIn("\uFEFFa\r\n\r\n10%\r100%\n")).toEqual(["a", "", "10%\r100%"]);
+    expect(await valuesIn("a\r")).toEqual(["a"]);
+  });
+
+  it("keep every byte with a delimiter, or if they are binary", async () => {
+    expect(await valuesIn("\uFEFFa\r\n", NEWLINE)).toEqual(["\uFEFFa\r"]);
+    expect(await valuesIn("\0\0a\r\n")).toEqual(["\0\0a\r"]);
+  });
+
+  it("are refused if they are compressed", async () => {
+    await expect(valuesIn(gzipSync("a\n"))).rejects.toThrow("compressed with gzip");
   });
 });

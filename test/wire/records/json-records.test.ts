@@ -2,6 +2,8 @@ import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { JsonRecords } from "../../../src/wire/records/json-records.ts";
+import { readHeaders } from "../../../src/wire/records/header-map.ts";
+import { batchRecordOf, recordJson } from "../../../src/wire/records/record-lines.ts";
 import { asUtf8 } from "../../../src/wire/records/input-encoding.ts";
 
 function read(line: string | Buffer, json = new JsonRecords()) {
@@ -52,15 +54,51 @@ describe("A record as a line of JSON", () => {
     expect(() => read(line)).toThrow(`line 1 ${message}`);
   });
 
-  it("has its ignored fields named, except those that Balsa prints with a record", () => {
-    const json = new JsonRecords();
-    read('{"offset":1,"term":1,"index":2,"timestamp":3,"producer":{},"value":"a"}', json);
-    expect(json.warning).toBeUndefined();
-    read('{"Key":"k","timestamp":3,"value":{"base64":"QQ==","type":"png"}}', json);
-    expect(json.ignoredFields).toEqual(["value.type", "Key", "timestamp"]);
-    for (let i = 0; i < 100; i++) read(`{"${i}${"x".repeat(1000)}":1,"value":""}`, json);
-    expect(json.warning).toContain('…" and more:');
-    expect(json.warning?.length).toBeLessThan(2000);
+  it.each([
+    ['"sensor", "unit"', '{"sensor":"a","unit":"C","value":21.5}'],
+    ['"Key", "timestamp"', '{"Key":"k","timestamp":3,"value":"a"}'],
+    ['"value.type"', '{"value":{"base64":"QQ==","type":"png"}}'],
+    ['"createTime"', '{"createTime":"yesterday","value":"a"}'],
+    ['"note"', '{"offset":1,"term":1,"index":2,"note":"mine","value":"a"}'],
+  ])("is refused if it would lose %s", (names, line) => {
+    expect(() => read(line)).toThrow(`line 1 has ${names}, which a record cannot store`);
+  });
+
+  it.each([
+    '{"offset":1,"term":1,"index":2,"timestamp":3,"producer":{},"key":"k","value":"a"}',
+    '{"offset":1,"key":"k","value":"a"}',
+    '{"type":"put","offset":1,"key":"k","value":"a"}',
+  ])("may have the fields that Balsa prints: %s", (line) => {
+    expect(read(line)).toEqual(["k", "a", []]);
+  });
+});
+
+describe("The headers of a printed record", () => {
+  const stored = [
+    { name: "trace", value: Buffer.of(0xff, 0, 0x80) },
+    { name: "tag", value: Buffer.from("a") },
+    { name: "tag", value: Buffer.from("b") },
+  ];
+  const place = { offset: 0, term: 1, index: 1, timestamp: 0, producer: undefined };
+  const printed = (headers: typeof stored) =>
+    recordJson({ ...place, key: null, value: Buffer.of(), headers: readHeaders(headers) });
+  const copied = (json: object) => {
+    const input = new JsonRecords().read(Buffer.from(JSON.stringify(json)), "line 1");
+    return input && batchRecordOf(input).headers;
+  };
+
+  it("are stored again with their bytes and their repeated names", () => {
+    expect(copied(printed(stored))).toEqual(stored);
+  });
+
+  it("follow a change of the field headers", () => {
+    const json = printed(stored);
+    const changed = { ...json, headers: { ...json.headers, tag: "c" } };
+    expect(copied(changed)).toEqual([stored[0], { name: "tag", value: Buffer.from("c") }]);
+  });
+
+  it("need no further field if they are plain text", () => {
+    expect(printed(stored.slice(2)).exactHeaders).toBeUndefined();
   });
 });
 

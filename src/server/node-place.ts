@@ -3,6 +3,7 @@ import fs from "node:fs/promises";
 import { hostname } from "node:os";
 import { isLoopback, isWildcardAddress, portOf } from "../common/address.ts";
 import type { NodeOptions } from "../runtime/context.ts";
+import { IDENTITY_FILE, join, pairOf } from "../storage/disk/layout.ts";
 
 /**
  * Returns a function that describes where a node runs, by what a restart keeps and a copy is likely
@@ -11,15 +12,19 @@ import type { NodeOptions } from "../runtime/context.ts";
  */
 export async function placeOf(options: NodeOptions): Promise<() => Promise<string>> {
   const { clientAddresses, dataDirectory, nodeId, peerAddress = "" } = options;
-  const directory = await fs.realpath(dataDirectory).catch(() => dataDirectory);
+  const path = await fs.realpath(dataDirectory).catch(() => dataDirectory);
   const addresses = [peerAddress, clientAddresses.get(nodeId) ?? ""].filter(
     (address) => portOf(address) > 0 && !isWildcardAddress(address),
   );
 
+  let inode: bigint | undefined;
+
   // The machine is read each time, because it may get its name after the node has started.
   return async () => {
-    // A container has no machine id, and may get another host name whenever it is made again. Its
-    // copy may differ only in the port that it publishes.
+    inode ??= await inodeOfIdentity(path);
+    const directory = `${path} (inode ${inode ?? "unknown"})`;
+
+    // A container has no machine id, and may get another host name whenever it is made again.
     const machineId = (await fs.readFile("/etc/machine-id", "utf8").catch(() => "")).trim();
     if (machineId === "") return [directory, ...addresses].join(" ");
 
@@ -28,4 +33,14 @@ export async function placeOf(options: NodeOptions): Promise<() => Promise<strin
     const address = addresses.filter((one) => !isLoopback(one)).slice(0, 1);
     return [directory, ...address, `on ${hostname()} (${machine})`].join(" ");
   };
+}
+
+/**
+ * Copied files get new inodes, even in a container with the same paths and addresses. The data
+ * directory itself may be the root of a volume, whose inode is the same on every disk. The device
+ * is left out, because its number may change with each boot.
+ */
+async function inodeOfIdentity(directory: string): Promise<bigint | undefined> {
+  const file = join(directory, pairOf(IDENTITY_FILE)[0]);
+  return (await fs.stat(file, { bigint: true }).catch(() => undefined))?.ino;
 }

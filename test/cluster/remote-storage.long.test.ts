@@ -78,7 +78,8 @@ describe("a cluster with remote storage and encrypted records", () => {
     const fed = appendFileTo(cluster, input);
     await eventually("a segment is in the store", () => {
       const [id] = readdirSync(join(folder, "store"));
-      return id !== undefined && readdirSync(join(folder, "store", id)).length > 1;
+      const names = id === undefined ? [] : readdirSync(join(folder, "store", id));
+      return names.filter((name) => name !== "owners").length > 1;
     });
 
     await cluster.kill("n2");

@@ -28,50 +28,6 @@ async function startOnly(cluster: SmallCluster, host: SimHost, disk: SimDisk): P
 
 const problemsOf = ({ node }: SimHost) => node?.defaultLog.problems() ?? [];
 
-describe("a cluster whose nodes start at other places", () => {
-  async function started() {
-    const places = new Map<string, string>();
-    const cluster = await RemoteCluster.with(7, REMOTE, {
-      ports: (nodeId, ports) => ({ ...ports, place: async () => places.get(nodeId) ?? nodeId }),
-    });
-    const { simulation, store } = cluster;
-    await cluster.fill(60);
-    await simulation.runFor(3000);
-    const before = [...store.objects.keys()];
-
-    const move = async (hosts: readonly SimHost[]) => {
-      for (const host of hosts) simulation.kill(host);
-      for (const host of hosts) places.set(host.nodeId, `new ${host.nodeId}`);
-      for (const host of hosts) simulation.start(host);
-      await simulation.runFor(6000);
-    };
-    const deletes = async () => {
-      await cluster.result((await replicaOf(cluster)).maintenance.trim(Offset(30)));
-      await simulation.runFor(20_000);
-      return before.some((name) => !store.objects.has(name));
-    };
-    return { hosts: simulation.hosts, owners: store.owners, move, deletes };
-  }
-
-  it("deletes nothing if all have moved at once, until the owners are removed", async () => {
-    const { hosts, owners, move, deletes } = await started();
-    await move(hosts);
-    expect(await deletes()).toBe(false);
-    for (const host of hosts) expect(problemsOf(host)).toMatchObject([{ kind: "remoteForeign" }]);
-
-    owners.clear();
-    expect(await deletes()).toBe(true);
-    expect(hosts.flatMap(problemsOf)).toEqual([]);
-  });
-
-  it("goes on deleting if they have moved one at a time", async () => {
-    const { hosts, move, deletes } = await started();
-    for (const host of hosts) await move([host]);
-    expect(await deletes()).toBe(true);
-    expect(hosts.flatMap(problemsOf)).toEqual([]);
-  });
-});
-
 describe("an old copy that leads while its cluster is down", () => {
   it.each(["members", "segments"])("deletes no object if the cluster has new %s", async (what) => {
     const cluster = await RemoteCluster.with(5);

@@ -10,6 +10,7 @@ import { initialChain } from "./disk/identity.ts";
 import { KNOWN_DISKS_FORMAT, openKnownDisks } from "./disk/known-disks.ts";
 import {
   HARD_STATE_FILE,
+  isKeptCut,
   join,
   JOURNAL_FILE,
   LOG_DIRECTORY,
@@ -67,6 +68,8 @@ interface Records {
 
 /** The files of one log: the data directory itself, or a directory in its `logs`. */
 export interface LogDirectory extends Records {
+  /** The names of the folders in which a rescue has kept what it cut. */
+  readonly keptCuts: readonly string[];
   /**
    * Opens and recovers the log. The cluster must be known, because its id and voters seed the
    * chain.
@@ -129,6 +132,7 @@ export async function openLogDirectory(
   let log: WriteAheadLog | undefined;
   return {
     ...records,
+    keptCuts: names.filter(isKeptCut),
     async openLog(listener) {
       assert(log === undefined, "the log is opened once");
       log = await openLog(fileSystem, path, records, listener, options);

@@ -254,4 +254,32 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     ],
     test: "test/runtime/replica/guards/conflict.long.test.ts",
   },
+  {
+    source: "a copy of a cluster that shared the remote store with its original",
+    test: "test/runtime/guards/store-owner.test.ts",
+    name: "copy-owns-the-store",
+    title: "a node counts as an owner of the store wherever it runs",
+    breaks: "A copy of a cluster deletes the objects of its original.",
+    edits: [
+      {
+        file: "storage/remote/owners.ts",
+        find: "placeHash === this.#placeHash",
+        replace: "placeHash !== own.place",
+      },
+    ],
+  },
+  {
+    source: "a rescue that erased the intact records after a corrupt one",
+    test: "test/runtime/offline/rescue/kept-entries.test.ts",
+    name: "rescue-erases-what-it-cuts",
+    title: "a rescue keeps no copy of the segments that it cuts",
+    breaks: "The only copy of intact records is gone.",
+    edits: [
+      {
+        file: "runtime/offline/rescue/kept-entries.ts",
+        find: "lastIndex >= index",
+        replace: "lastIndex < index",
+      },
+    ],
+  },
 ];

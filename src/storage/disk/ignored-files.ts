@@ -1,6 +1,4 @@
-import { LINK_OWNER_FILE } from "./layout.ts";
-
-/** Names that other programs leave in any folder. Balsa gives no file such a name. */
+/** Names that other programs leave in any folder. No file with records has such a name. */
 const IGNORED: readonly RegExp[] = [
   // These come from macOS.
   /^\.(DS_Store|localized|AppleDouble|fseventsd|Spotlight-V100|TemporaryItems|Trashes)$/,
@@ -23,8 +21,6 @@ const EDITOR_COPY = /^(.+)~$|^#(.+)#$/;
  */
 export function withoutIgnored(names: readonly string[]): string[] {
   return names.filter((name) => {
-    // Only the lock reads this file.
-    if (name === LINK_OWNER_FILE) return false;
     if (IGNORED.some((pattern) => pattern.test(name))) return false;
     const copy = EDITOR_COPY.exec(name);
     const original = copy?.[1] ?? copy?.[2];

@@ -2,8 +2,11 @@
 export const LOCK_FILE = "LOCK";
 /** The name prefix of the sockets of processes that hold or request the directory's lock. */
 export const CLAIM_PREFIX = "LOCK.";
-/** In a folder that a data directory links to, this file has the path of that directory. */
-export const LINK_OWNER_FILE = ".balsa-owner";
+/**
+ * In a folder that a data directory links to, this file has the path of that directory. Its name is
+ * one that listings ignore (`ignored-files.ts`), so only the lock sees it.
+ */
+export const LINK_OWNER_FILE = ".#balsa-owner";
 export const IDENTITY_FILE = "identity";
 export const HARD_STATE_FILE = "hard-state";
 export const KNOWN_DISKS_FILE = "disks";
@@ -33,8 +36,8 @@ export const RESERVE_FILE = "RESERVE";
 export const DIVERGENCE_FILE = "state-diverged";
 /** Holds the cut until its controls are in the log again, so that a rescue can be repeated. */
 export const CUT_FILE = "rescue-cut";
-/** A folder with this prefix has the segments that a rescue has cut, as they were before. */
-export const KEPT_CUT_PREFIX = "cut-";
+/** A folder with this prefix has entries that a rescue has cut from the log. */
+const KEPT_CUT_PREFIX = "cut-";
 /** This empty file says that a program builds its state from the default log. */
 export const STATE_MARK_FILE = "has-state-machine";
 /** This empty file says that a search of the default log and its remote store found no state. */
@@ -80,6 +83,11 @@ export function isBalsaFile(name: string): boolean {
 export function precedesIdentity(name: string): boolean {
   if (name === LOCK_FILE || name === DIVERGENCE_FILE) return true;
   return isClaim(name) || name.startsWith("node.ndjson");
+}
+
+/** The id of the old cluster tells the folder from that of an earlier rescue. */
+export function keptCutName(index: number, clusterId: string): string {
+  return `${KEPT_CUT_PREFIX}${index}-${clusterId.slice(0, 8)}`;
 }
 
 export function isKeptCut(name: string): boolean {

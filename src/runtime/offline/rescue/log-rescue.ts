@@ -7,6 +7,7 @@ import { rangeText } from "../../../storage/log-layout.ts";
 import type { Voter } from "../../../storage/types.ts";
 import { finishCut } from "./cut.ts";
 import { hasOtherHistory, isMembersDisk } from "./evidence.ts";
+import { keepCutSegments, keepStrandedFrames } from "./kept-entries.ts";
 import { lostStateWarnings } from "./lost-state.ts";
 import { cutWarnings, type RescuedRecords, rescuedRecordsOf } from "./rescued-records.ts";
 import {
@@ -17,7 +18,6 @@ import {
   openOnOverlay,
   type RescuePorts,
 } from "./opened-log.ts";
-import { keepCutSegments } from "./place-copy.ts";
 import {
   repairCheckpoint,
   repairEntries,
@@ -160,10 +160,14 @@ export class LogRescue {
       Math.max(...survivors.map(({ log }) => log?.currentTerm ?? 0)) + SKIPPED_TERMS,
     );
 
+    const stranded = this.place.journal.strandedOf(this.place.path);
+    await keepStrandedFrames(this.#ports.fileSystem, place, stranded);
+
     const opened = await openLog(this.#ports, place);
     try {
       const { nodeId, diskId } = opened.data.identity.current;
       const controls = await controlsFor({ nodeId, diskId });
+
       const { cutAt } = this.choice.log;
       if (cutAt !== undefined) await keepCutSegments(opened, cutAt.index);
       const repaired = await repairFromCopies(this.#ports, this.#others, opened, best);

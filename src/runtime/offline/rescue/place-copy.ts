@@ -9,10 +9,8 @@ import {
   HARD_STATE_FILE,
   join,
   JOURNAL_FILE,
-  KEPT_CUT_PREFIX,
   KNOWN_DISKS_FILE,
   LOG_DIRECTORY,
-  nameOf,
   pairOf,
   SAVED_GROUPS_FILE,
   SNAPSHOT_DIRECTORY,
@@ -23,12 +21,7 @@ import { parseCheckpointName } from "../../../storage/snapshots/checkpoint-file.
 import type { Voter } from "../../../storage/types.ts";
 import type { JoinedIdentity } from "./identities.ts";
 import type { LogRescue } from "./log-rescue.ts";
-import {
-  type LogPlace,
-  flushJournalEntries,
-  type OpenedLog,
-  type RescuePorts,
-} from "./opened-log.ts";
+import { type LogPlace, flushJournalEntries, type RescuePorts } from "./opened-log.ts";
 
 const RECORD_FILES = [
   ...pairOf(HARD_STATE_FILE),
@@ -79,27 +72,6 @@ export async function placeEmptyLog(
   await writeRecord(fileSystem, path, IDENTITY_FORMAT, identity);
 }
 
-/**
- * Copies the segments that a cut before `index` will shorten or delete to a folder `cut-…`,
- * because their intact entries may have no other copy. A repeated rescue keeps the first copy.
- */
-export async function keepCutSegments({ log, place, ports }: OpenedLog, index: number) {
-  const { fileSystem } = ports;
-  const { clusterId } = place.identity.cluster;
-  const kept = join(place.path, `${KEPT_CUT_PREFIX}${index}-${clusterId.slice(0, 8)}`);
-  if (await exists(fileSystem, kept)) return;
-
-  const stems = log
-    .segments()
-    .filter(({ lastIndex }) => lastIndex >= index)
-    .map(({ file }) => nameOf(file).replace(/\..*/, "."));
-  const isCut = (name: string) => stems.some((stem) => name.startsWith(stem));
-  await fileSystem.removeDirectory(`${kept}.new`);
-  await copyFiles(fileSystem, join(place.path, LOG_DIRECTORY), `${kept}.new`, isCut);
-  await fileSystem.rename(`${kept}.new`, kept);
-  await fileSystem.syncDirectory(place.path);
-}
-
 function isSnapshotFile(name: string): boolean {
   return (parseCheckpointName(name) ?? manifestIndex(name)) !== undefined || isCompactedName(name);
 }
@@ -115,7 +87,7 @@ async function moveAside(fileSystem: FileSystem, path: string): Promise<string> 
   }
 }
 
-async function copyFiles(
+export async function copyFiles(
   fileSystem: FileSystem,
   from: string,
   to: string,

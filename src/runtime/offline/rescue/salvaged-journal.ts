@@ -1,3 +1,4 @@
+import type { Frame } from "../../../common/frame.ts";
 import {
   type JournaledLog,
   type JournalUse,
@@ -11,10 +12,16 @@ import {
  */
 export class SalvagedJournal extends StoredJournal {
   readonly #gaps = new Map<string, string>();
+  readonly #stranded = new Map<string, readonly Frame[]>();
 
   /** Returns why the log that was opened at `path` may lack its newest entries, if it may. */
   gapOf(path: string): string | undefined {
     return this.#gaps.get(path);
+  }
+
+  /** Returns the intact entries of that log which follow a lost one, oldest first. */
+  strandedOf(path: string): readonly Frame[] {
+    return this.#stranded.get(path) ?? [];
   }
 
   override async groupsOf(
@@ -30,7 +37,12 @@ export class SalvagedJournal extends StoredJournal {
 
     const faultAt = (last: number): undefined => {
       const fault = left.faultAt(last);
-      if (fault !== undefined) this.#gaps.set(log.path, `${left.file}: ${fault.what}`);
+      if (fault === undefined) return;
+      this.#gaps.set(log.path, `${left.file}: ${fault.what}`);
+
+      const frames = left.groups.toReversed().flatMap((group) => [...group.frames.frames()]);
+      const later = frames.filter(({ header }) => header.index > last);
+      this.#stranded.set(log.path, later);
     };
     return { ...left, faultAt };
   }

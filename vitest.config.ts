@@ -32,6 +32,7 @@ const POWER_CUTS = "test/power-cuts/*.long.test.ts";
 const LONG = "test/**/*.long.test.ts";
 const PYTHON = "test/**/{python,*.python}.test.ts";
 const GO = "test/**/{go,*.go}.test.ts";
+const SAMPLE_WRITER = "test/support/samples/write-sample.ts";
 
 /** What differs on macOS: locks, processes, open files. `npm run tool -- macos` imitates it. */
 const MACOS = [
@@ -96,8 +97,7 @@ const project = (name: string, include: readonly string[], options: ProjectConfi
 });
 
 /** These files take minutes. Vitest orders the others by their size or their last duration. */
-const LONGEST =
-  /\/(fault-counts|everything|rolling-upgrade|surface|installing|data|commands|page)\.long\./;
+const LONGEST = /\/(fault-counts|everything|rolling-upgrade|installing|data|commands|page)\.long\./;
 
 /** A long file that began last would leave the other cores idle. */
 class LongestFirst extends BaseSequencer {
@@ -142,6 +142,8 @@ export default defineConfig({
         ? [project("versions", VERSIONS, { isolate: false })]
         : []),
       ...(process.argv.includes("macos") ? [project("macos", MACOS)] : []),
+      // This is a tool, which needs the helpers of the tests.
+      ...(process.argv.includes("sample") ? [project("sample", [SAMPLE_WRITER])] : []),
     ],
   },
 });

@@ -30,6 +30,10 @@ const TOOLS = {
     run: [...VITEST, "long:other", "test/view/screenshots.long.test.ts"],
     env: { SCREENSHOTS: "docs/images" },
   },
+  sample: {
+    summary: "lets the release with this commit write the data that later releases must open",
+    run: [...VITEST, "sample", "--testNamePattern"],
+  },
   campaign: {
     summary: "runs 20 000 seeds of the simulator",
     project: "scripts",

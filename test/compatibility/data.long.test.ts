@@ -1,263 +1,192 @@
-import { execFile } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { promisify } from "node:util";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { freePorts } from "../../src/chaos/free-ports.ts";
-import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { balsaAt, runBalsa } from "../support/cluster-commands.ts";
-import { membersOf, stopHealthy, untilSettled, verifyData } from "../support/cluster-state.ts";
+// The clusters and backups that the releases have written open whole, and go on.
+import { readdirSync } from "node:fs";
+import { describe, expect, it } from "vitest";
+import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
-import type { Client, MemberSegments } from "../../src/index.ts";
-import { type Library, PreviousRelease } from "../support/previous-release.ts";
+import { balsa } from "../cli/run-balsa.ts";
+import { BilledOrders } from "../support/billed-orders.ts";
+import { balsaAt, flagsToReach, runBalsa } from "../support/cluster-commands.ts";
+import { stopHealthy, verifyData } from "../support/cluster-state.ts";
+import { versionsOf } from "../support/cluster-versions.ts";
+import { finishOpenJobs } from "../support/open-jobs.ts";
+import { Reminders } from "../support/reminders.ts";
+import {
+  type Contents,
+  contentsOf,
+  logOf,
+  membersOf,
+  type StoredMember,
+  type StoredQueue,
+  recordsOf,
+} from "../support/samples/contents.ts";
+import { BILLED, GROUP_POSITION, RECORDS } from "../support/samples/fill-logs.ts";
+import { clustersOf, has, type Release, RELEASES } from "../support/samples/releases.ts";
+import { endsInJournals, type ExpectedCluster, Sample } from "../support/samples/sample.ts";
 import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
-// The release writes its files in each run, so they are never old enough to expire.
-const RELEASE = { commit: "58ebfe4e", clusterVersion: 5 };
-/** From this release on, a remote object does not list the earlier ones. */
-const WITH_SHORT_LISTS = { commit: "bdace309", clusterVersion: 12 };
-const KEYS = 40;
-const ROUNDS = 5;
-const RECORDS = KEYS * ROUNDS;
-const BATCH = 5;
-const GROUP_POSITION = 120;
+const CLUSTERS = RELEASES.flatMap((release) =>
+  clustersOf(release).map((cluster) => ({ ...release, release, cluster })),
+);
 
-let folder: string;
+/** The first tier opens a cluster of each release, and three nodes of these ones. */
+const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4"];
+/** The first tier restores a backup of each format, and one of the last release. */
+const WITH_BACKUPS = ["58ebfe4e", "daa994e0", "727ea1a4", "1a9a60fe", RELEASES.at(-1)?.commit];
 
-beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "balsa-released-"));
-  mkdirSync(join(folder, "store"));
-  writeFileSync(join(folder, "keys"), "5a".repeat(32));
+const OPENED = CLUSTERS.filter(({ cluster, commit }) =>
+  byTier(cluster.size === 1 || WITH_THREE_NODES.includes(commit), true),
+);
+const RESTORED = CLUSTERS.filter(({ release }) => has(release, "backups")).filter(
+  ({ cluster, commit }) => byTier(cluster.size === 1 && WITH_BACKUPS.includes(commit), true),
+);
+
+describe("the data directories of a release", () => {
+  it.each(OPENED)("open whole after a kill: $commit, $cluster.name", async (tried) => {
+    const { cluster, release } = tried;
+    const sample = new Sample(release.commit, cluster.name);
+    const { dueTimes, killed, members } = sample.json<ExpectedCluster>(
+      cluster.name,
+      "expected.json",
+    );
+    await using nodes = await sample.nodes(cluster);
+    const store = sample.path(cluster.name, "store");
+    const verify = () => verifyData(nodes, "--remote-storage-location", store);
+    expect(await endsInJournals(nodes, release)).toBe(has(release, "journal"));
+    expect(readdirSync(store).length > 0).toBe(has(release, "logs") || cluster.kind === "remote");
+    await verify();
+
+    await start(nodes);
+    if (members !== undefined) await hasMembers(nodes, members);
+    await opensWhole(nodes, release, killed);
+    await goesOn(nodes, release, { rounds: 2, dueTimes });
+    await survivesKill(nodes, release);
+
+    await stopHealthy(nodes);
+    await verify();
+  });
 });
 
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
-
-/** A log that is compacted cannot use the remote storage. */
-const KINDS = {
-  compacted: {
-    changes: { cleanupPolicy: "compact", minCleanableDirtyRatio: 0.01 },
-    /** The last round has the newest record of each key, tombstones among them. */
-    firstOffset: RECORDS - KEYS,
-  },
-  remote: {
-    changes: { remoteStorageEnable: true, localRetentionBytes: 16_384, retentionBytes: 1 << 30 },
-    firstOffset: 50,
-  },
-} as const;
-
-/** Encrypted records do not compress, so each log is either compressed or encrypted. */
-const LOGS = [
-  { kind: "compacted", stored: "compressed" },
-  { kind: "remote", stored: "encrypted" },
-  { kind: "compacted", stored: "encrypted" },
-  { kind: "remote", stored: "compressed" },
-] as const;
-
-type Log = (typeof LOGS)[number];
-
-/** The first tier has each kind and each way of storing, and compaction of encrypted records. */
-const TRIED = [
-  ...byTier(LOGS.slice(0, 3), LOGS).map((log) => ({ ...RELEASE, ...log })),
-  ...byTier([], [{ ...WITH_SHORT_LISTS, ...LOGS[1] }]),
-];
-
-describe.each(TRIED)("a log of release $commit, $kind and $stored", (log) => {
-  it("opens completely after a kill and from a backup, and is upgraded", async () => {
-    const release = new PreviousRelease(log.commit);
-    const old = await release.library();
-    await using cluster = await nodesIn("nodes", log);
-    await cluster.startAll(release.program);
-    await using client = await old.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
-    await fill(client, old, log);
-    // The members are stored in the same way in each kind of log.
-    const hasTwo = byTier(log === TRIED[0], true);
-    if (hasTwo) await changeMembers(client, cluster, release);
-    await maintained(client, old, cluster, log);
-
-    const backups = join(folder, "backups");
-    const words = [
-      "backup",
-      "create",
-      backups,
-      "--endpoints",
-      cluster.endpoints.join(),
-      "--timeout",
-      "4m",
-    ];
-    await promisify(execFile)(process.execPath, [release.program, ...words]);
-    const backedUp = await contentsOf(old, cluster);
-    expect(backedUp.records).toHaveLength(RECORDS - KINDS[log.kind].firstOffset);
-    expect(backedUp.records.filter(({ value }) => value === null)).toHaveLength(KEYS / 4);
-    const members = await rolesOf(client);
-    expect(members.map(({ role }) => role)).toEqual(hasTwo ? ["voter", "voter"] : ["voter"]);
-
-    // For half a second, a small append is only in the journal.
-    await client.producer().append({ key: "last", value: "before the kill" });
-    await Promise.all(cluster.nodeIds.map((id) => cluster.kill(id)));
-    for (const [, directory] of cluster.dataDirectories) {
-      expect(existsSync(join(directory, "journal"))).toBe(true);
-    }
-    const last = { offset: RECORDS, key: "last", value: "before the kill" };
-
-    const remote = ["--remote-storage-location", join(folder, "store")];
-    await verifyData(cluster, ...remote);
-    await cluster.startAll();
-    await opensWhole(cluster, log, { ...backedUp, records: [...backedUp.records, last] });
-    await using reader = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
-    expect(await rolesOf(reader)).toEqual(members);
-    await stopHealthy(cluster);
-    await verifyData(cluster, ...remote);
-
+describe("the backup of a release", () => {
+  it.each(RESTORED)("is restored whole: $commit, $cluster.name", async ({ cluster, release }) => {
+    const sample = new Sample(release.commit, cluster.name);
+    const { backedUp = {}, dueTimes } = sample.json<ExpectedCluster>(cluster.name, "expected.json");
+    const backups = sample.path(cluster.name, "backups");
     await runBalsa("backup", "verify", backups);
-    await runBalsa("restore", backups, "--data-dir", join(folder, "restored"), "--nodes", "n1");
-    await using restored = await nodesIn("restored", log);
-    await restored.startAll();
-    await opensWhole(restored, log, backedUp);
-    await stopHealthy(restored);
-    await verifyData(restored, ...remote);
-    expect(readdirSync(join(folder, "store")).length > 0).toBe(log.kind === "remote");
+    await runBalsa("restore", backups, "--data-dir", sample.path("restored"), "--nodes", "n1");
+
+    await using nodes = await sample.nodes({ ...cluster, size: 1 }, "restored");
+    await start(nodes);
+    await opensWhole(nodes, release, afterRestore(backedUp));
+    await goesOn(nodes, release, { rounds: 1, dueTimes: dueTimes.slice(0, 1) });
+
+    await stopHealthy(nodes);
+    await verifyData(nodes, "--remote-storage-location", sample.path(cluster.name, "store"));
   });
 });
 
-function nodesIn(name: string, { stored }: Log): Promise<ProcessCluster> {
-  const settings = {
-    "remote.storage.location": join(folder, "store"),
-    ...(stored === "encrypted"
-      ? { "encryption.key.file": join(folder, "keys") }
-      : { "log.compression.type": "deflate" }),
-  };
-  return ProcessCluster.create({ directory: join(folder, name), size: 1, settings });
-}
-
-/** Writes a named producer's records with keys, headers and tombstones, a group, and settings. */
-async function fill(client: Client, { codecs }: Library, log: Log): Promise<void> {
-  const { changes, firstOffset } = KINDS[log.kind];
-  // Nodes keep their copies of older segments until a segment from after this change can be
-  // deleted.
-  await client.admin.changeSettings({ segmentBytes: 4096, ...(log.kind === "remote" && changes) });
-  await using producer = client.producer({ name: "import", codec: codecs.text });
-  for (let first = 0; first < RECORDS - BATCH; first += BATCH) {
-    await producer.appendBatch(batchFrom(first));
-  }
-  await using group = client.group("billing", { from: "start", autoCommit: false });
-  for await (const record of group) {
-    if (record.offset < GROUP_POSITION - 1) continue;
-    await group.commit(record);
-    break;
-  }
-  if (log.kind === "compacted") await client.admin.changeSettings(changes);
-  else await client.admin.trim(firstOffset);
-  // A backup ends with the last segment that holds a record.
-  await producer.appendBatch(batchFrom(RECORDS - BATCH));
-}
-
-function batchFrom(first: number) {
-  return Array.from({ length: BATCH }, (_, at) => first + at).map((offset) => ({
-    key: `key-${offset % KEYS}`,
-    value: offset >= RECORDS - KEYS && offset % 4 === 0 ? null : `${offset} `.repeat(50),
-    headers: { source: "shop" },
-  }));
-}
-
-/** n2 joins and votes, n3 is added and removed, and n1 is the preferred leader. */
-async function changeMembers({ admin }: Client, cluster: ProcessCluster, release: PreviousRelease) {
-  await admin.preferLeaders(["n1"]);
-  const [unusedPort] = await freePorts(1);
-  await admin.addMember({ nodeId: "n3", peerAddress: `127.0.0.1:${unusedPort}` });
-  await admin.removeMember("n3");
-  const peerAddress = await cluster.startNew("n2", release.program);
-  await admin.addMember({ nodeId: "n2", peerAddress }, { autoPromote: true });
-  await balsaAt(cluster, "wait", "--for", "voter=n2");
-}
-
-function hasFeatures({ segments }: MemberSegments, { kind, stored }: Log): boolean {
-  const isStoredSo = ({ storedBytes, keyIds }: (typeof segments)[number]) =>
-    stored === "compressed" ? storedBytes !== undefined : keyIds.some((id) => id !== "plain");
-  return segments.some(({ state }) => state === kind) && segments.some(isStoredSo);
-}
-
-/** Resolves when each node has compacted, moved and compressed what the test needs. */
-async function maintained(client: Client, old: Library, cluster: ProcessCluster, log: Log) {
-  const { firstOffset } = KINDS[log.kind];
-  await client.admin.triggerSnapshot();
-  for (const member of cluster.nodeIds) {
-    await eventually(`${member} has a ${log.kind} log`, async () => {
-      const listed = await client.admin.segments({ member });
-      if (!hasFeatures(listed, log)) return false;
-      const [first] = await recordsOf(old, cluster.node(member).client);
-      return first?.offset === firstOffset;
-    });
-  }
-}
-
-/** Returns the records in the copy of one node. */
-async function recordsOf({ connect, codecs }: Library, address: string) {
-  await using client = await connect({ endpoints: [address], retry: LONG_RETRY });
-  const records = [];
-  const all = { from: "start", to: "end", consistency: "local", codec: codecs.text } as const;
-  for await (const record of client.tail(all)) {
-    const { offset, index, term, timestamp, key, value, headers, producer } = record;
-    records.push({ offset, index, term, timestamp, key, value, headers: [...headers], producer });
-  }
-  return records;
-}
-
-async function contentsOf(
-  library: Library,
-  cluster: ProcessCluster,
-  address = cluster.endpoints[0],
-) {
-  await using client = await library.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
-  const { producers, groups } = await client.admin.names();
-  return {
-    records: await recordsOf(library, address ?? ""),
-    settings: await client.admin.settings(),
-    producers: producers.map(({ id, name, lastSequence }) => ({ id, name, lastSequence })),
-    groups: groups.map(({ id, name, nextOffset }) => ({ id, name, nextOffset })),
-  };
-}
-
-async function rolesOf(client: Client) {
-  return (await client.admin.members()).map(({ nodeId, role, peerAddress, preference }) => {
-    return { nodeId, role, peerAddress, preference };
+/** A restore cuts off the old workers: each queue gets a new id, and its running jobs wait. */
+function afterRestore(contents: Contents): Contents {
+  const renewed = ({ id, jobs, ...queue }: StoredQueue) => ({
+    ...queue,
+    id: id + 1,
+    jobs: jobs.map((job) => (job.state === "running" ? { ...job, state: "waiting" } : job)),
   });
+  const logs = Object.entries(contents).map(([name, log]) => {
+    return [name, { ...log, ...(log.queues && { queues: log.queues.map(renewed) }) }] as const;
+  });
+  return Object.fromEntries(logs);
 }
 
-/**
- * Checks that the current program has `expected` before and after `balsa upgrade`, and that the
- * named producer and the group work.
- */
-async function opensWhole(
-  cluster: ProcessCluster,
-  release: typeof RELEASE,
-  expected: object,
-): Promise<void> {
-  const versions = async () => [
-    ...new Set((await membersOf(cluster)).map((n) => n.clusterVersion)),
-  ];
-  await balsaAt(cluster, "wait", "--for", "healthy");
-  await untilSettled(cluster);
-  expect(await versions()).toEqual([release.clusterVersion]);
-  for (const address of cluster.endpoints) {
-    expect(await contentsOf(present, cluster, address)).toMatchObject(expected);
-  }
-  await balsaAt(cluster, "upgrade");
-  await eventually(
-    "the newest version",
-    async () => (await versions()).join() === `${CLUSTER_VERSION}`,
+async function start(nodes: ProcessCluster): Promise<void> {
+  await nodes.startAll();
+  await balsaAt(nodes, "wait", "--for", "caught-up");
+}
+
+function connectTo({ endpoints }: Pick<ProcessCluster, "endpoints">): Promise<present.Client> {
+  return present.connect({ endpoints, retry: LONG_RETRY });
+}
+
+/** The nodes have moved, so only `balsa check` shows the addresses that the log has. */
+async function hasMembers(nodes: ProcessCluster, members: readonly StoredMember[]): Promise<void> {
+  await using client = await connectTo(nodes);
+  const moved = members.map((one) => ({ ...one, peerAddress: nodes.node(one.nodeId).peer }));
+  expect(await membersOf(client)).toMatchObject(moved);
+  if (members.length === 1) return;
+
+  const { stdout } = await balsa(["check", "--json", ...flagsToReach(nodes)]);
+  for (const { peerAddress } of members) expect(String(stdout)).toContain(peerAddress);
+}
+
+/** Checks that the cluster has `expected`, both at once and at the newest cluster version. */
+async function opensWhole(nodes: ProcessCluster, release: Release, expected: Contents) {
+  await using client = await connectTo(nodes);
+  const names = Object.keys(expected);
+  const found = await contentsOf(client, present, release);
+  expect(Object.keys(found).toSorted()).toEqual(names.toSorted());
+  expect(found).toMatchObject(expected);
+
+  await client.admin.upgrade();
+  await eventually("every log on every node has the newest cluster version", async () =>
+    (await versionsOf(nodes, names)).every((version) => version === CLUSTER_VERSION),
   );
-  expect(await contentsOf(present, cluster)).toMatchObject(expected);
+  expect(await contentsOf(client, present, release)).toMatchObject(expected);
+  if (nodes.nodes.length === 1) return;
 
-  await using client = await present.connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
+  await balsaAt(nodes, "wait", "--for", "caught-up");
+  for (const { client: address, nodeId, peer } of nodes.nodes) {
+    await client.admin.updateMember({ nodeId, peerAddress: peer });
+    await using local = await connectTo({ endpoints: [address] });
+    for (const [name, { records }] of Object.entries(expected)) {
+      const copy = await recordsOf(logOf(local, name, names), present, { consistency: "local" });
+      expect(copy, `${name} on ${nodeId}`).toMatchObject(records);
+    }
+  }
+}
+
+/** Checks that every producer, group and queue continues where the release has left it. */
+async function goesOn(
+  nodes: ProcessCluster,
+  release: Release,
+  { dueTimes, rounds }: { readonly rounds: number; readonly dueTimes: readonly number[] },
+): Promise<void> {
+  await using client = await connectTo(nodes);
   await using producer = client.producer({ name: "import" });
-  expect(await producer.lastSequence).toBe(RECORDS - 1);
+  expect(await producer.lastSequence).toBe(has(release, "names") ? RECORDS - 1 : undefined);
   const { highWatermark } = await client.offsets();
-  expect(await producer.append({ key: "next", value: "1" })).toMatchObject({
-    offset: highWatermark,
-  });
-  const { groups } = await client.admin.names();
-  expect(groups).toMatchObject([{ name: "billing", nextOffset: GROUP_POSITION }]);
+  const ack = await producer.append({ key: "next", value: "1" });
+  expect(ack.offset).toBe(highWatermark);
+
+  if (has(release, "names")) {
+    await using billing = client.group("billing");
+    const records = await recordsOf(client, present);
+    const next = records.find(({ offset }) => offset >= GROUP_POSITION);
+    expect(await firstOffsetOf(billing)).toBe(next?.offset);
+  }
+  if (has(release, "logs")) {
+    await using invoicing = client.log("bills").group("invoicing", { source: "orders" });
+    expect(await firstOffsetOf(invoicing)).toBe(BILLED);
+  }
+
+  const reminders = new Reminders(nodes, dueTimes);
+  await Promise.all([
+    has(release, "queues") && new BilledOrders(nodes, rounds).round(present),
+    has(release, "queues") && finishOpenJobs(client),
+    has(release, "partitions") && reminders.round(present).then(() => reminders.finish()),
+  ]);
+}
+
+async function firstOffsetOf(group: present.GroupConsumer): Promise<number | undefined> {
+  const { value } = await group[Symbol.asyncIterator]().next();
+  return value?.offset;
+}
+
+/** Now the files are a mix of what the release and this build have written. */
+async function survivesKill(nodes: ProcessCluster, release: Release): Promise<void> {
+  await using client = await connectTo(nodes);
+  const before = await contentsOf(client, present, release);
+  await Promise.all(nodes.nodeIds.map((nodeId) => nodes.kill(nodeId)));
+  await start(nodes);
+  expect(await contentsOf(client, present, release)).toEqual(before);
 }

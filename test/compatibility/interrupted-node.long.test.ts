@@ -1,4 +1,4 @@
-// A single node of an old release ends during appends, and the present release opens its folder.
+// A single node of the last release ends during appends, and the present release opens its folder.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -87,10 +87,10 @@ async function contentsOf(node: ProcessCluster, { codecs, connect }: Library) {
   return { highWatermark, logStartOffset, records };
 }
 
-it.each(RUNS)("opens a $kind log of release 58ebfe4e after $signal (run %#)", async (run) => {
+it.each(RUNS)("opens a $kind log of the last release after $signal (run %#)", async (run) => {
   const folder = mkdtempSync(join(tmpdir(), "balsa-interrupted-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const release = new PreviousRelease("58ebfe4e");
+  const release = new PreviousRelease();
   const old = await release.library();
   await using node = await nodeIn(join(folder, "node"), run);
   await node.startAll(release.program);

@@ -8,14 +8,15 @@ import { LogIndex, Offset } from "../../src/common/brand.ts";
 import * as frames from "../../src/common/frame.ts";
 import type * as settings from "../../src/common/log-settings.ts";
 import * as states from "../../src/statemachine/log-state.ts";
-import { PreviousRelease, RELEASES } from "../support/previous-release.ts";
+import { PreviousRelease } from "../support/previous-release.ts";
+import { LAST_RELEASE } from "../support/samples/releases.ts";
 import { rounds, SEED } from "../support/seed.ts";
 import { GeneratedLog, OTHER_KINDS } from "./generated-log.ts";
 
 type Program = typeof frames & typeof states;
 
-const { commit, clusterVersion } = RELEASES.at(-1) as (typeof RELEASES)[number];
-const built = join(new PreviousRelease(commit).directory, "dist");
+const { commit, clusterVersion } = LAST_RELEASE;
+const built = join(new PreviousRelease().directory, "dist");
 const load = <T>(path: string) => import(pathToFileURL(join(built, path)).href) as Promise<T>;
 
 const THIS_BUILD: Program = { ...frames, ...states };

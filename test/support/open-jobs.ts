@@ -1,131 +1,86 @@
-import { expect, onTestFinished } from "vitest";
+// A queue ordered by key that has as many open jobs as its `window` allows.
+import { expect } from "vitest";
 import { MAX_LEASE_MS } from "../../src/common/limits.ts";
-import { connect, type Job, type Log, type WorkOptions } from "../../src/index.ts";
-import type { Library } from "./previous-release.ts";
-import { eventually, LONG_RETRY } from "./until.ts";
+import type { Client, Job, Log, WorkOptions } from "../../src/index.ts";
+import { eventually } from "./until.ts";
 
 const LOG = "open-jobs";
 const QUEUE = "hooks";
 /** Each key is named after the state in which its first job stays. */
 const KEYS = ["parked", "delayed", "running"];
 const WINDOW = 2 * KEYS.length;
-const SEGMENT_BYTES = 4096;
+const SEGMENT_BYTES = 1024;
 
-/**
- * A queue ordered by key that has as many open jobs as its `window` allows. One worker of an
- * earlier release keeps working on it, whatever happens to the nodes.
- */
-export class OpenJobs {
-  readonly #endpoints: readonly string[];
-  /** The log as the release's client sees it. */
-  readonly #log: Log;
-  /** The offsets with which the handler was called, by key. */
-  readonly #calls: Record<string, number[]> = {};
-  readonly #stop = new AbortController();
-  #working: Promise<void> | undefined;
-  #endRunningJob: (() => void) | undefined;
+/** Fills the window. The job with the key `running` runs until the result is disposed of. */
+export async function openJobs(client: Client): Promise<AsyncDisposable> {
+  const log = await client.logs.create(LOG, { segmentBytes: SEGMENT_BYTES });
+  const stop = new AbortController();
+  const handler = async ({ key, offset }: Job): Promise<void> => {
+    if (offset >= KEYS.length) return;
+    if (key !== "running") throw new Error(`job ${offset} fails`);
+    await new Promise((resolve) => stop.signal.addEventListener("abort", resolve));
+  };
+  const work = (options: WorkOptions) =>
+    log.queue(QUEUE, { order: "key", window: WINDOW }).work(handler, options);
 
-  static async open(release: Library, endpoints: readonly string[]): Promise<OpenJobs> {
-    const client = await release.connect({ endpoints, retry: LONG_RETRY });
-    const log = await client.logs.create(LOG, { segmentBytes: SEGMENT_BYTES });
-    const jobs = new OpenJobs(endpoints, log);
-    onTestFinished(async () => {
-      jobs.#endRunningJob?.();
-      await client.close();
-    });
-    await jobs.#fillWindow();
-    return jobs;
-  }
+  await append(log, ["parked"]);
+  const failed = new AbortController();
+  await work({ maxAttempts: 1, onFailure: () => failed.abort(), signal: failed.signal });
 
-  private constructor(endpoints: readonly string[], log: Log) {
-    this.#endpoints = endpoints;
-    this.#log = log;
-  }
+  const working = work({
+    concurrency: 4,
+    leaseMs: MAX_LEASE_MS,
+    retryDelayMs: 3_600_000,
+    onFailure: () => undefined,
+    signal: stop.signal,
+  });
+  await append(log, ["delayed", "running", ...KEYS]);
+  await waitForOpenJobs(log, WINDOW);
+  await append(log, ["free"]);
 
-  /**
-   * Allows more open jobs. A job of a new key then runs, and jobs of the blocked keys still wait.
-   */
-  async enlargeWindow(): Promise<void> {
-    await using client = await connect({ endpoints: this.#endpoints, retry: LONG_RETRY });
-    const { admin } = client.log(LOG);
-    expect(await admin.queues()).toMatchObject([{ window: WINDOW }]);
-    expect(this.#calls).toEqual({ parked: [0], delayed: [1], running: [2] });
+  return {
+    [Symbol.asyncDispose]: () => {
+      stop.abort();
+      return working;
+    },
+  };
+}
 
-    await admin.changeQueue(QUEUE, { window: 100_000 });
-    await this.#append([...KEYS, "free"]);
+/** Unblocks the jobs that `openJobs` has left, and checks that each runs once, and in order. */
+export async function finishOpenJobs(client: Client): Promise<void> {
+  const log = client.log(LOG);
+  const calls: Record<string, number[]> = {};
+  const stop = new AbortController();
+  const handler = ({ key, offset }: Job) => void (calls[key ?? ""] ??= []).push(offset);
 
-    await eventually("the jobs of the free key", () => this.#calls["free"]?.length === 2);
-    await this.#waitForOpenJobs(3 * KEYS.length);
-  }
+  // The worker of the running job is gone, and its lease lasts for an hour.
+  await log.admin.dropJobs(QUEUE, [2]);
 
-  /**
-   * Unblocks the first job of each key, and checks that all jobs ran in order, and none too often.
-   */
-  async finish(): Promise<void> {
-    await using client = await connect({ endpoints: this.#endpoints, retry: LONG_RETRY });
-    const { admin } = client.log(LOG);
+  // With a larger window, jobs of a new key run, and jobs of the blocked keys still wait.
+  await log.admin.changeQueue(QUEUE, { window: 100_000 });
+  await append(log, [...KEYS, "free"]);
+  const working = log.queue(QUEUE, { order: "key" }).work(handler, { signal: stop.signal });
+  await eventually("the jobs of the free key", () => calls["free"]?.length === 2);
+  await waitForOpenJobs(log, 6);
+  expect(calls).toEqual({ running: [5, 9], free: [6, 10] });
 
-    const { jobs, window } = await admin.describeQueue(QUEUE, { maxJobs: KEYS.length });
-    expect(window).toBe(100_000);
-    expect(jobs).toMatchObject([
-      { state: "parked", attempt: 1, lastError: expect.stringContaining("job 0 fails") },
-      { state: "waiting", attempt: 1, lastError: expect.stringContaining("job 1 fails") },
-      { state: "running", attempt: 1 },
-    ]);
-    expect(this.#calls).toEqual({ parked: [0], delayed: [1], running: [2], free: [6, 10] });
+  await log.admin.retryJobs(QUEUE, [0, 1]);
+  await waitForOpenJobs(log, 0);
+  stop.abort();
+  await working;
 
-    this.#endRunningJob?.();
-    await admin.retryJobs(QUEUE, [0, 1]);
-    await this.#waitForOpenJobs(0);
-    this.#stop.abort();
-    await this.#working;
+  expect(calls).toEqual({ parked: [0, 3, 7], delayed: [1, 4, 8], running: [5, 9], free: [6, 10] });
+}
 
-    expect(this.#calls).toEqual({
-      parked: [0, 0, 3, 7],
-      delayed: [1, 1, 4, 8],
-      running: [2, 5, 9],
-      free: [6, 10],
-    });
-  }
+/** Each record fills a segment, so that checkpoints have the open jobs. */
+async function append(log: Log, keys: readonly string[]): Promise<void> {
+  await using producer = log.producer();
+  for (const key of keys) await producer.append({ key, value: "x".repeat(SEGMENT_BYTES) });
+}
 
-  async #fillWindow(): Promise<void> {
-    await this.#append(["parked"]);
-    const failed = new AbortController();
-    await this.#work({ maxAttempts: 1, onFailure: () => failed.abort(), signal: failed.signal });
-
-    this.#working = this.#work({
-      concurrency: 4,
-      leaseMs: MAX_LEASE_MS,
-      retryDelayMs: 3_600_000,
-      onFailure: () => undefined,
-      signal: this.#stop.signal,
-    });
-
-    await this.#append(["delayed", "running", ...KEYS]);
-    await this.#waitForOpenJobs(WINDOW);
-    await this.#append(["free"]);
-  }
-
-  #work(options: WorkOptions): Promise<void> {
-    const handler = async ({ attempt, key, offset }: Job): Promise<void> => {
-      (this.#calls[key ?? ""] ??= []).push(offset);
-      if (offset >= KEYS.length || attempt > 1) return;
-      if (key !== "running") throw new Error(`job ${offset} fails`);
-      await new Promise<void>((resolve) => (this.#endRunningJob = resolve));
-    };
-    return this.#log.queue(QUEUE, { order: "key", window: WINDOW }).work(handler, options);
-  }
-
-  /** Each record fills a segment, so that checkpoints have the open jobs. */
-  async #append(keys: readonly string[]): Promise<void> {
-    await using producer = this.#log.producer();
-    for (const key of keys) await producer.append({ key, value: "x".repeat(SEGMENT_BYTES) });
-  }
-
-  async #waitForOpenJobs(count: number): Promise<void> {
-    await eventually(`${count} open jobs`, async () => {
-      const { jobs, running } = await this.#log.admin.describeQueue(QUEUE);
-      return jobs.length === count && running <= 1;
-    });
-  }
+async function waitForOpenJobs({ admin }: Log, count: number): Promise<void> {
+  await eventually(`${count} open jobs`, async () => {
+    const { jobs, running } = await admin.describeQueue(QUEUE);
+    return jobs.length === count && running <= 1;
+  });
 }

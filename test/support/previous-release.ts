@@ -5,24 +5,8 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
-import type * as testing from "../../src/testing/index.ts";
 import { makeOnce } from "./make-once.ts";
-
-/** The releases, oldest first, and the cluster version of each. */
-export const RELEASES = [
-  { commit: "da35ebd", clusterVersion: 1 },
-  { commit: "58ebfe4e", clusterVersion: 5 },
-  { commit: "daa994e0", clusterVersion: 7 },
-  { commit: "727ea1a4", clusterVersion: 8 },
-  { commit: "1a9a60fe", clusterVersion: 9 },
-  { commit: "50c5a4a1", clusterVersion: 10 },
-  { commit: "9aa2f0c4", clusterVersion: 11 },
-  { commit: "2fdcd24d", clusterVersion: 11 },
-  { commit: "bdace309", clusterVersion: 12 },
-  { commit: "205b0aab", clusterVersion: 12 },
-  { commit: "1333caec", clusterVersion: 13 },
-  { commit: "965dfad4", clusterVersion: 13 },
-] as const;
+import { LAST_RELEASE } from "./samples/releases.ts";
 
 /** The exports of the package. An old release has only some of them. */
 export type Library = typeof library;
@@ -39,29 +23,35 @@ const BUILD_STEPS = [
   "scripts/build-testing.mjs",
   "scripts/build-entries.mjs",
 ];
-/** The compiler makes the same JavaScript of a module without reading what it imports. */
-const WITHOUT_TYPES = { declaration: false, noResolve: true, lib: ["es5"], types: [] };
 /**
  * The configuration for building a release. It lies below `node_modules`, where the compiler emits
  * no excluded file, even if the program imports it.
  */
-const tsconfig = (withTypes: boolean) => ({
+const TSCONFIG = {
   extends: "./tsconfig.json",
   compilerOptions: {
     noCheck: true,
     sourceMap: false,
     jsx: "preserve",
-    ...(!withTypes && WITHOUT_TYPES),
+    // The compiler makes the same JavaScript of a module without reading what it imports.
+    declaration: false,
+    noResolve: true,
+    lib: ["es5"],
+    types: [],
   },
   exclude: [],
-});
+};
 
-/** A built package, as its users load it. */
-class Build {
+/**
+ * A release, which is built from this repository's history when it is first needed. Tests run only
+ * the last one, because an older one may need packages that are no longer installed.
+ */
+export class PreviousRelease {
   readonly directory: string;
 
-  constructor(directory: string) {
-    this.directory = directory;
+  constructor(commit = LAST_RELEASE.commit) {
+    this.directory = join(BUILDS, commit);
+    makeOnce(this.directory, (draft) => build(commit, draft));
   }
 
   /** The script that `node` runs to start the release. */
@@ -80,29 +70,9 @@ class Build {
     const path = createRequire(join(this.directory, "package.json")).resolve("balsa/node");
     return import(pathToFileURL(path).href) as Promise<typeof embedding>;
   }
-
-  /** Loads the release's `balsa/testing`, whose file has moved between releases. */
-  testing(): Promise<typeof testing> {
-    const path = createRequire(join(this.directory, "package.json")).resolve("balsa/testing");
-    return import(pathToFileURL(path).href) as Promise<typeof testing>;
-  }
 }
 
-/** An earlier release. It is built from this repository's history when it is first needed. */
-export class PreviousRelease extends Build {
-  constructor(commit: string, { withTypes = false } = {}) {
-    super(join(BUILDS, withTypes ? `${commit}.typed` : commit));
-    makeOnce(this.directory, (draft) => build(commit, draft, withTypes));
-  }
-}
-
-/** The tests of behaviour use this checkout, or the release whose commit `ON_RELEASE` names. */
-export function buildUnderTest(): Build {
-  const commit = process.env["ON_RELEASE"];
-  return commit === undefined ? new Build(ROOT) : new PreviousRelease(commit);
-}
-
-function build(commit: string, directory: string, withTypes: boolean): void {
+function build(commit: string, directory: string): void {
   const paths = ["src", "proto", "cluster", "scripts", "package.json", "tsconfig.json"];
   const input = execFileSync("git", ["archive", commit, ...paths], {
     cwd: ROOT,
@@ -110,7 +80,7 @@ function build(commit: string, directory: string, withTypes: boolean): void {
   });
   execFileSync("tar", ["-x", "-C", directory], { input });
   const compiler = join(ROOT, "node_modules/.bin/tsc");
-  writeFileSync(join(directory, "tsconfig.release.json"), JSON.stringify(tsconfig(withTypes)));
+  writeFileSync(join(directory, "tsconfig.release.json"), JSON.stringify(TSCONFIG));
   execFileSync(compiler, ["-p", "tsconfig.release.json", "--singleThreaded"], {
     cwd: directory,
     stdio: "inherit",

@@ -10,7 +10,7 @@ const TOPIC = "reminders";
 const PARTITIONS = [TOPIC, `${TOPIC}@1`, `${TOPIC}@2`] as const;
 const QUEUE = "send";
 const RATE = { jobs: 1000, perMs: 1000 };
-const SEGMENT_BYTES = 4096;
+const SEGMENT_BYTES = 1024;
 const SOON_MS = 100;
 const DAY_MS = 86_400_000;
 
@@ -28,11 +28,8 @@ export class Reminders {
     this.#dueTimes = [...dueTimes];
   }
 
-  /**
-   * Returns a copy of the current expectations, for nodes that are restored from a backup made now.
-   */
-  forRestored(nodes: ProcessCluster): Reminders {
-    return new Reminders(nodes, this.#dueTimes);
+  get dueTimes(): readonly number[] {
+    return this.#dueTimes;
   }
 
   async round(library: Library): Promise<void> {

@@ -87,11 +87,14 @@ interface Documented {
   readonly examples: readonly (readonly [string, string])[];
 }
 
-/** A flag or positional that has no effect with, or without, another one. It gets a warning. */
-type Ignored<Name = string> = readonly [name: Name, when: "with" | "without", other: Name];
+/** A flag or positional that has no effect with, or without, another one. */
+export type Ignored<Name = string> = readonly [name: Name, when: "with" | "without", other: Name];
 
 export interface Command extends Documented {
+  /** These leave the result as the user meant it, and get a warning. */
   readonly ignores?: readonly Ignored[];
+  /** These would give another result than the user meant, and get an error. */
+  readonly refuses?: readonly Ignored[];
   readonly positionals: Flags;
   readonly flags: Flags;
   readonly run: (args: never) => Promise<void>;
@@ -120,6 +123,7 @@ export function defineCommand<const P extends Flags = {}, const F extends Flags 
     readonly positionals?: P;
     readonly flags?: F;
     readonly ignores?: readonly Ignored<NoInfer<keyof (P & F) & string> | "write-out" | "json">[];
+    readonly refuses?: readonly Ignored<NoInfer<keyof (P & F) & string>>[];
     readonly run: (args: ArgumentsOf<P & F> & OutputArguments) => Promise<void>;
   },
 ): Command {

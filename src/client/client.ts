@@ -90,8 +90,8 @@ export async function connectThrough(
 }
 
 /**
- * Warns if the token function is async, and catches its rejection. A call cannot wait for its
- * token, so nothing else would handle that error.
+ * Refuses an async token function, and catches its rejection. A call cannot wait for its token, so
+ * nothing else would handle that error.
  */
 function checkedToken(token: Identity["token"]): Identity["token"] {
   if (typeof token !== "function") return token;
@@ -99,9 +99,10 @@ function checkedToken(token: Identity["token"]): Identity["token"] {
     const newest: unknown = token();
     if (isPromise(newest)) {
       newest.catch(() => undefined);
-      const advice = "Renew the token in the background, and return the newest one.";
-      const text = () => `does not wait for the promise that "token" returns. ${advice}`;
-      usageWarnings.report("connect()", "token()", text);
+      throw invalid(
+        'the function "token" returned a promise',
+        "renew the token in the background, and return the newest one",
+      );
     }
     return newest as string;
   };

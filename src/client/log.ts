@@ -1,4 +1,4 @@
-import { LogError } from "../common/errors.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import { idIfNamed } from "../common/log-id.ts";
 import type { LogSettings } from "../common/log-settings.ts";
 import { type Admin, createAdmin } from "./admin/admin.ts";
@@ -201,11 +201,8 @@ export class LogHandle implements BalsaLog {
 
   on(event: "leader", listener: (leader: LeaderInfo) => void): this {
     if (event !== "leader") {
-      this.#context.mistakes?.report(
-        "on()",
-        String(event),
-        () => `knows only the event "leader", and takes ${JSON.stringify(event)} for it.`,
-      );
+      const hint = 'the only event is "leader"; errors come from the calls, so catch them there';
+      throw invalid(`there is no event ${JSON.stringify(event)}`, hint);
     }
 
     this.#context.endpoints.onLeader(listener, (thrown) => {

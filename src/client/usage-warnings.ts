@@ -41,7 +41,7 @@ export interface AnyNames {
 
 const alternatives = new WeakSet<object>();
 
-/** Marks names as alternatives. If several are given, only the first in this list takes effect. */
+/** Marks names as alternatives. A call refuses several of them together. */
 export function onlyOneOf<List extends AnyNames>(names: List): List {
   alternatives.add(names);
   return names;
@@ -57,6 +57,8 @@ export type Signatures<Api> = {
 /** The most mistakes that are reported and remembered for each kind of call. */
 const MAX_MISTAKES = 20;
 const MAX_NAME_LENGTH = 64;
+
+const LIMITS: ReadonlySet<string> = new Set(["signal", "timeoutMs"]);
 
 /**
  * Checks options, since plain JavaScript has no compiler that would. It refuses a mistake that
@@ -91,8 +93,14 @@ export class UsageWarnings {
     if (given === undefined || given === null) return;
     if (!isOptions(given)) {
       const place = path === "" ? "its options" : `"${path.slice(0, -1)}"`;
-      const text = () => `ignores ${kindOf(given)} as ${place}. Write { ${listOf(names)} }.`;
-      return this.report(call, path, text);
+      const advice = `Write { ${listOf(names)} }.`;
+      // `isNew && { … }` means no options, and a lost time limit leaves the result as it is. The
+      // call itself judges the value of a single option.
+      const onlyLimits = Object.keys(names).every((name) => LIMITS.has(name));
+      if (path === "" && given !== false && !onlyLimits) {
+        throw invalid(`the options of ${call} are ${kindOf(given)}`, advice);
+      }
+      return this.report(call, path, () => `ignores ${kindOf(given)} as ${place}. ${advice}`);
     }
 
     let hasUnknown = false;
@@ -107,9 +115,10 @@ export class UsageWarnings {
     if (isPlace) return;
     if (hasUnknown) {
       refuseMisspelt(call, given, names, path);
+      refuseMisplaced(call, given, names, path);
       this.#reportNames(call, given, names, path);
     }
-    if (alternatives.has(names)) this.#reportSurplus(call, given, names, path);
+    if (alternatives.has(names)) refuseSurplus(call, given, names, path);
   }
 
   /**
@@ -157,19 +166,6 @@ export class UsageWarnings {
     const options = unknown.length === 1 ? "option" : "options";
     const shown = quoted(unknown.map((name) => path + name));
     this.#emit(call, `ignores the ${options} ${shown}. ${[...new Set(advice)].join(" ")}`);
-  }
-
-  #reportSurplus(
-    call: string,
-    given: Record<string, unknown>,
-    names: AnyNames,
-    path: string,
-  ): void {
-    const present = Object.keys(names).filter((name) => given[name] !== undefined);
-    const [first = "", ...others] = present.map((name) => path + name);
-    if (others.length === 0) return;
-    const text = () => `ignores ${quoted(others)}, because "${first}" is given. Give only one.`;
-    this.report(call, others.join(), text);
   }
 
   /** Returns the unknown names that were not reported yet. Undefined values are harmless. */
@@ -291,7 +287,11 @@ const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(tls|token|clusterId|retry)$/, "It belongs in the first argument of connect()."],
   [/^(timeoutMs|signal)$/, "It is an option of single calls, as in connect(to, { timeoutMs })."],
   [/^codec$/, "It is an option of producer(), read(), tail(), view(), group() and queue()."],
-  [/^log$/, "client.log(name) chooses the log."],
+  [/^(log|topic|partition)$/, 'client.log("orders") chooses a log, and "orders@1" a partition.'],
+  [/^(key|headers)$/, "Write append({ key, value, headers }), or tail({ key }) to read one key."],
+  [/^(expect|ifOffset|delayMs|runAt|sequence)$/, "Give it to each append(record, options)."],
+  [/^(from|to|keyPrefix)$/, "It is an option of tail()."],
+  [/^backward$/, "It is an option of read()."],
   [/^(untilEmpty|drain|burst)$/i, "A worker runs until its signal aborts."],
   [/^dryRun$/i, "Only the changes of members have a dry run."],
 ];
@@ -315,6 +315,44 @@ function refuseMisspelt(
     if (meant === "timeoutMs" || meant === "retry") continue;
     throw invalid(`${call} has no option ${quoted([path + name])}`, adviceFor(name, names) ?? "");
   }
+}
+
+/** Options that would decide what a call reads or writes, if the call had them. */
+const DECISIVE: ReadonlySet<string> = new Set([
+  ...["log", "topic", "partition", "clusterId", "codec", "key", "keyPrefix", "headers"],
+  ...["from", "to", "backward", "expect", "ifOffset", "delayMs", "runAt", "sequence"],
+]);
+
+/** @throws LogError INVALID_ARGUMENT if `given` has a decisive option of another call */
+function refuseMisplaced(
+  call: string,
+  given: Record<string, unknown>,
+  names: AnyNames,
+  path: string,
+): void {
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined || Object.hasOwn(names, name) || !DECISIVE.has(name)) continue;
+    // A program's own options may have a logger under this name.
+    if (name === "log" && typeof value !== "string") continue;
+    const advice = ELSEWHERE.find(([words]) => words.test(name))?.[1];
+    throw invalid(`${call} has no option ${quoted([path + name])}`, advice ?? "");
+  }
+}
+
+/** @throws LogError INVALID_ARGUMENT if `given` has several of the alternatives in `names` */
+function refuseSurplus(
+  call: string,
+  given: Record<string, unknown>,
+  names: AnyNames,
+  path: string,
+): void {
+  const present = Object.keys(names).filter((name) => given[name] !== undefined);
+  if (present.length <= 1) return;
+  const shown = quoted(
+    present.map((name) => path + name),
+    " and ",
+  );
+  throw invalid(`${call} got ${shown}`, "give only one of them");
 }
 
 function adviceFor(name: string, names: AnyNames): string | undefined {

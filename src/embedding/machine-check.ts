@@ -6,6 +6,8 @@ import { isStateVersion } from "../wire/records/state-pieces.ts";
 
 const REQUIRED = ["apply", "snapshot", "restore"];
 const METHODS = [...REQUIRED, "restoreChunks", "storedPosition", "stateDigest"];
+/** If one of these were ignored, a record could be applied twice, or by an old machine. */
+const DECISIVE = ["storedPosition", "stateVersion"];
 const MEMBERS = [...METHODS, "stateVersion", "freezesSnapshot"];
 
 /**
@@ -24,26 +26,32 @@ export function checkMachine(given: unknown): void {
   const machine = given as Record<string, unknown>;
   for (const name of MEMBERS) {
     const mistake = mistakeIn(machine, name);
-    if (mistake !== undefined) usageWarnings.report("the state machine", mistake, () => mistake);
+    if (mistake === undefined) continue;
+
+    const [what, advice] = mistake;
+    if (DECISIVE.includes(name)) throw invalid(`the state machine ${what}`, advice);
+    usageWarnings.report("the state machine", what, () => `${what}. ${advice}`);
   }
 }
 
-function mistakeIn(machine: Record<string, unknown>, name: string): string | undefined {
+type Mistake = readonly [what: string, advice: string];
+
+function mistakeIn(machine: Record<string, unknown>, name: string): Mistake | undefined {
   const member = machine[name];
   if (member !== undefined) {
     if (name === "stateVersion" && !isStateVersion(member)) {
-      return 'has a "stateVersion" that is ignored. Give a whole number, such as 2.';
+      return [`has ${kindOf(member)} as "stateVersion"`, "Give a whole number, such as 2."];
     }
     if (typeof member === "function" || !METHODS.includes(name)) return undefined;
-    return `has ${kindOf(member)} as "${name}". Make it a method.`;
+    return [`has ${kindOf(member)} as "${name}"`, "Make it a method."];
   }
   if (name === "restore" && machine["restoreChunks"] !== undefined) return undefined;
   const similar = namesOf(machine).find(
     (other) => other !== name && editDistance(other.toLowerCase(), name.toLowerCase()) <= 1,
   );
-  if (similar !== undefined) return `has "${similar}", which is ignored. Did you mean "${name}"?`;
+  if (similar !== undefined) return [`has "${similar}"`, `Did you mean "${name}"?`];
   if (!REQUIRED.includes(name)) return undefined;
-  return `has no method ${name}(). The node will stop when it needs that method.`;
+  return [`has no method ${name}()`, "The node will stop when it needs that method."];
 }
 
 /** Returns the names of an object's own members, and those of its classes. */

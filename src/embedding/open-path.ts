@@ -1,6 +1,5 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { usageWarnings } from "../client/client-warnings.ts";
 import { shownOption } from "../client/producer/append-arguments.ts";
 import { invalid } from "../common/errors.ts";
 import { messageOf } from "../common/realms.ts";
@@ -16,16 +15,14 @@ export async function pathOf(directory: string | URL): Promise<string> {
     throw invalid(`the directory is ${shownOption(directory)}`, EXAMPLE);
   }
 
-  const path = resolve(withHome(directory));
   if (directory === ":memory:") {
-    const advice = "For a log that does not last, open a folder from fs.mkdtemp(), and remove it.";
-    usageWarnings.report(
-      "open()",
-      directory,
-      () => `keeps ":memory:" on disk, in ${path}. ${advice}`,
+    throw invalid(
+      'a log is always on disk, so ":memory:" would keep its records for the next run',
+      'open a folder from fs.mkdtemp(), and remove it; "./:memory:" opens a folder of this name',
     );
   }
 
+  const path = resolve(withHome(directory));
   if (!directory.startsWith("file:/")) return path;
 
   // Earlier releases took such a URL for a relative path, and their records are still there.

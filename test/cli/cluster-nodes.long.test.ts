@@ -64,7 +64,10 @@ describe("a local cluster with nodes that are secured, new or down", () => {
   it("uses a client port that was changed in the config files, also from a subfolder", async () => {
     await using cluster = await TemporaryCluster.create();
     writeFileSync(cluster.path(".env"), "BALSA_SEGMENT_BYTES=1MiB\n");
-    await (await cluster.up()).says(".env sets BALSA_SEGMENT_BYTES");
+    const refused = await cluster.balsa(["cluster", "up"]);
+    expect(refused).toMatchObject({ code: 3, stderr: expect.stringContaining("SEGMENT_BYTES") });
+    writeFileSync(cluster.path(".env"), "PORT=80\n");
+    await cluster.up();
 
     const address = `127.0.0.1:${(await freePorts(1)).join()}`;
     for (const name of ["n1", "n2", "n3"]) {

@@ -12,7 +12,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { resolveEndpoints } from "../../src/cli/connection/endpoints.ts";
-import { envFileNotice } from "../../src/cli/supervisor/env-file.ts";
+import { requireEnvFileApplied } from "../../src/cli/supervisor/env-file.ts";
 import {
   type ClusterFile,
   clusterFilePath,
@@ -101,22 +101,17 @@ describe("the endpoints of a command in a project", () => {
     expect(await endpointsIn("first")).toBe("a:1");
   });
 
-  it("are the default ones, with one warning, if only foreman knows the port", async () => {
-    save("Procfile", `n1: ${START} --listen-client 127.0.0.1:$PORT`);
-    expect([await endpointsIn("."), await endpointsIn(".")]).toEqual([DEFAULTS, DEFAULTS]);
-    expect(said).toEqual([expect.stringContaining("$PORT")]);
-  });
-
   it.each([
+    [`n1: ${START} --listen-client 127.0.0.1:$PORT`, "$PORT"],
     [`n1: . ./n1.env; ${START}\nn2: . ./n2.env; ${START}`, "it has 2 nodes"],
     [`n1: ${START}\nn2: ${START} --listen-client $SECOND`, "it has 2 nodes"],
     ["n1: balsa start --config /dev/stdin < n1.yaml", "only the node can read"],
     ["n1: BALSA_CONFIG=pipe balsa start", "only the node can read"],
-  ])("are the default ones with the Procfile %j", async (procfile, reason) => {
+  ])("are not guessed with the Procfile %j", async (procfile, reason) => {
     save("Procfile", procfile);
     execFileSync("mkfifo", [join(folder, "pipe")], { stdio: "ignore" });
-    expect(await endpointsIn(".")).toBe(DEFAULTS);
-    expect(said).toEqual([expect.stringContaining(reason)]);
+    await expect(endpointsIn(".")).rejects.toThrow(reason);
+    expect(await endpointsIn(".", OWN)).toBe(OWN);
   });
 
   it("name this machine if the supervisor's nodes listen on all interfaces", async () => {
@@ -148,18 +143,19 @@ describe("the endpoints of a command in a project", () => {
   });
 });
 
-describe("the notice about .env", () => {
-  it("names the settings and the variables that a line expands", () => {
+describe("the file .env", () => {
+  const starting = (command: string) => () => requireEnvFileApplied(folder, [command]);
+
+  it("stops a start that would lack its settings, or the variables that a line expands", () => {
     save(".env", "export BALSA_SEGMENT_BYTES=1MiB\nNODE_FOLDER=a\nSECRET=b\n");
-    const notice = envFileNotice(folder, [`${START}/$NODE_FOLDER`]);
-    expect(notice).toContain(".env sets BALSA_SEGMENT_BYTES, NODE_FOLDER, but");
+    expect(starting(`${START}/$NODE_FOLDER`)).toThrow("sets BALSA_SEGMENT_BYTES, NODE_FOLDER, but");
   });
 
-  it("is absent if the nodes get their variables, and the rest is for other programs", () => {
-    expect(envFileNotice(folder, [START])).toBeUndefined();
-    save(".env", `BALSA_SEGMENT_BYTES=1MiB\nBALSA_ENDPOINTS=${OWN}\nPORT=80\n`);
-    expect(envFileNotice(folder, [`set -a; . ./.env; ${START}`])).toBeUndefined();
+  it("is accepted if the nodes get their variables, and the rest is for other programs", () => {
+    expect(starting(START)).not.toThrow();
+    save(".env", `BALSA_SEGMENT_BYTES=1MiB\nBALSA_ENDPOINTS=${OWN}\nBALSA_TLS_CA=a\nPORT=80\n`);
+    expect(starting(`set -a; . ./.env; ${START}`)).not.toThrow();
     vi.stubEnv("BALSA_SEGMENT_BYTES", "1MiB");
-    expect(envFileNotice(folder, [START])).toBeUndefined();
+    expect(starting(START)).not.toThrow();
   });
 });

@@ -51,12 +51,16 @@ describe("A callback that fails", () => {
     await survive(() => expect(records[Symbol.asyncIterator]().next()).rejects.toThrow("no pager"));
   });
 
-  it("becomes a warning if it is an async token function", async () => {
+  it("fails the call if it is an async token function", async () => {
     await using cluster = await startFakeCluster(1);
     const options = { endpoints: cluster.addresses, token: rejecting("no vault") };
-    expect(await survive(async () => (await connect(options)).close())).toEqual([
-      expect.stringContaining('does not wait for the promise that "token" returns'),
-    ]);
+    await survive(() => expect(connect(options)).rejects.toThrow('"token" returned a promise'));
+  });
+
+  it("is refused as a listener of any other event than the leader", async () => {
+    await using cluster = await startFakeCluster(1);
+    await using client = await connect({ endpoints: cluster.addresses });
+    expect(() => client.on("error" as never, () => {})).toThrow('there is no event "error"');
   });
 
   it("does not use up the client's streams if it is the token function", async () => {

@@ -139,20 +139,17 @@ describe("A condition on a key", () => {
     expect(await log.view({ codec }).entry("a")).toEqual({ key: "a", value: "2", offset: 3 });
   });
 
-  it("checks the first key of a batch, and warns if null may be meant for all keys", async () => {
+  it("checks the offset of the first key of a batch", async () => {
     const { client } = await start();
-    await append(client, "b=0");
-    using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    await append(client, "a=0");
     const batch = ["a", "b"].map((key) => ({ key, value: "1" }));
     const producer = client.producer();
-    await producer.appendBatch(batch, { expect: { lastKeyOffset: null } });
-    await producer.appendBatch(batch, { expect: { lastKeyOffset: 1 } });
-    await expect(producer.appendBatch(batch, { ifOffset: 4 })).rejects.toMatchObject({
-      actualOffset: 3,
+
+    await producer.appendBatch(batch, { expect: { lastKeyOffset: 0 } });
+
+    await expect(producer.appendBatch(batch, { ifOffset: 2 })).rejects.toMatchObject({
+      actualOffset: 1,
     });
-    expect(emit.mock.calls.map(([text]) => text)).toEqual([
-      expect.stringContaining("the batch has other keys"),
-    ]);
   });
 
   it("names key.index when the log has no index", async () => {

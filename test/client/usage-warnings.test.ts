@@ -211,6 +211,18 @@ describe("A condition", () => {
     expect(await cluster.read()).toEqual([]);
   });
 
+  it("is refused as a missing key of a batch with several keys", async () => {
+    const producer = (await start(true)).client.producer();
+    const claim = (...keys: string[]) =>
+      producer.appendBatch(
+        keys.map((key) => ({ key, value: "" })),
+        { ifOffset: null },
+      );
+
+    await expect(claim("a", "b")).rejects.toThrow(refusal("several keys", "on their own"));
+    expect(await claim("a", "a")).toHaveLength(2);
+  });
+
   it("lets one of ten claims of a missing key win", async () => {
     const view = (await start(true)).client.view({ codec: codecs.text });
     const ifOffset = (await view.entry("name"))?.offset ?? null;
@@ -394,22 +406,29 @@ describe("An unknown option", () => {
     }
   });
 
-  it("gives a warning for a second position in from, which is ignored", async () => {
+  it("is refused as a second position, but a record stands for its offset", async () => {
     const { client } = await start();
     await client.producer().appendBatch(["a", "b", "c"]);
-    const read = (from: unknown) => all(client.tail(js({ from, to: "end" })));
-    const warnings = await warningsOf(async () => {
-      const records = await read({ last: 1, offset: 1 });
-      expect(records).toHaveLength(2);
-      await read({ last: 1, offset: 1 });
-      // A record has an offset and a timestamp, and stands for its offset.
-      await read(records[0]);
-      expect(await client.admin.seekGroup("g", js({ timestamp: 0, last: 1 }))).toBe(2);
-    });
-    expect(warnings).toEqual([
-      'tail() ignores "from.last", because "from.offset" is given. Give only one.',
-      'admin.seekGroup() ignores "timestamp", because "last" is given. Give only one.',
-    ]);
+    const tail = (from: unknown) => client.tail(js({ from, to: "end" }));
+
+    expect(() => tail({ last: 1, offset: 1 })).toThrow(refusal('"from.last"', "only one"));
+    await expect(client.admin.seekGroup("g", js({ timestamp: 0, last: 1 }))).rejects.toThrow(
+      refusal('"timestamp"', "only one"),
+    );
+    expect(await all(tail((await client.read(1))[0]))).toHaveLength(2);
+  });
+
+  it("is refused if it would decide what another call reads or writes", async () => {
+    const { client, cluster } = await start();
+    const put = (options: unknown) => client.view().put("k", "v", js(options));
+
+    expect(() => client.view(js({ log: "orders" }))).toThrow(refusal('"log"', "client.log("));
+    expect(() => client.producer(js({ delayMs: 9 }))).toThrow(refusal('"delayMs"', "each append"));
+    expect(() => client.tail(js(5))).toThrow(refusal("options of tail() are 5", "Write { from"));
+    await expect(client.read(0, 9, js({ key: "k" }))).rejects.toThrow('no option "key"');
+    await expect(put({ headers: {} })).rejects.toThrow(refusal('"headers"', "append({ key, value"));
+
+    expect(await cluster.read()).toEqual([]);
   });
 
   it("gives no warning for anything that a program may validly pass", async () => {
@@ -454,6 +473,7 @@ describe("The check of options", () => {
     ['no option "fromBeginning"', '"from"', { fromBeginning: true }],
     ['no option "from.lats"', '"last"', { from: { lats: 1 } }],
     ['consistency is "eventual"', '"linearizable" or "local"', { consistency: "eventual" }],
+    ["options of tail() are 5000", "Write { from,", 5000],
     ['session is "true"', "true or false", { session: "true" }],
   ])("refuses every time: %s", (message, hint, options) => {
     const warnings = new UsageWarnings(() => {});
@@ -467,10 +487,18 @@ describe("The check of options", () => {
     ['ignores the option "prefix"', { prefix: "a", keyPrefix: "a" }],
     ["the first argument of connect()", { tls: {} }],
     ['options "a", "constructor". The names are from, keyPrefix,', { a: 1, constructor: 2 }],
-    ["ignores 5000 as its options", 5000],
-    ["ignores an AbortSignal as its options", new AbortController().signal],
+    ["ignores a boolean as its options", false],
+    ['ignores the option "log"', { log: console }],
   ])("says once: %s", (text, options) => {
     expect(warningsFor(options, options)).toEqual([expect.stringContaining(text)]);
+  });
+
+  it("only warns of a time limit that is not in an object", async () => {
+    const producer = (await start()).client.producer();
+
+    expect(await warningsOf(() => producer.flush(js(5000)))).toEqual([
+      expect.stringContaining("ignores 5000 as its options"),
+    ]);
   });
 
   it("ends after twenty mistakes of one call, and says so", () => {

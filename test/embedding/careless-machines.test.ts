@@ -14,13 +14,20 @@ describe("A state machine in plain JavaScript", () => {
   it.each([
     [{ restore: undefined }, "has no method restore()"],
     [{ snapshot: undefined, snapShot: () => 0 }, 'Did you mean "snapshot"?'],
-    [{ storedPositon: () => "" }, 'Did you mean "storedPosition"?'],
     [{ stateDigest: "a" }, "Make it a method"],
-    [{ stateVersion: "2" }, "a whole number"],
   ])("is warned of %o at the start", (changes, text) => {
     using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
     checkMachine({ ...METHODS, ...changes });
     expect(report.mock.calls.map((call) => call[2]())).toEqual([expect.stringContaining(text)]);
+  });
+
+  it.each([
+    [{ storedPositon: () => "" }, 'Did you mean "storedPosition"?'],
+    [{ stateVersion: "2" }, "a whole number"],
+  ])("is refused with %o, which could make its state wrong", (changes, hint) => {
+    expect(() => checkMachine({ ...METHODS, ...changes })).toThrow(
+      expect.objectContaining({ hint: expect.stringContaining(hint) }),
+    );
   });
 
   it("is refused if it is a class", () => {

@@ -130,13 +130,11 @@ describe("The directory of open()", () => {
     expect(await valuesOf(log)).toEqual(["kept"]);
   });
 
-  it("is on disk even if it is called :memory:, and a warning says so", async () => {
-    const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
-
-    await (await open(":memory:")).close();
+  it("is not called :memory:, unless that is written as a path", async () => {
+    await expect(open(":memory:")).rejects.toThrow("always on disk");
+    await (await open("./:memory:")).close();
 
     expect(readdirSync(root)).toEqual([":memory:"]);
-    expect(warn.mock.calls[0]?.[0]).toContain('keeps ":memory:" on disk');
   });
 });
 

@@ -8,6 +8,7 @@ import {
   type Command,
   type Flag,
   type Flags,
+  type Ignored,
   helpHint,
 } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -118,6 +119,17 @@ export function withCommandFirst(
   return [...typed, ...rest];
 }
 
+/** Whoever gives one of these twice may mean both values, and would get only a part. */
+const SELECTING_FLAGS: ReadonlySet<string> = new Set([
+  "group",
+  "key",
+  "key-prefix",
+  "log",
+  "prefix",
+  "source",
+  "topic",
+]);
+
 /**
  * Builds the arguments of the command at `path` from what yargs has parsed.
  * @param warn receives a warning for each part of the line that has no effect
@@ -174,10 +186,11 @@ export function argumentsOf(
     if (flag.many) args[key] = texts.map((text) => flagValueOf(flag, shown, text));
     else if (last !== undefined) args[key] = flagValueOf(flag, shown, last);
 
+    if (flag.many || earlier.every((text) => text === last)) continue;
+    const repeated = `${shown} is given ${texts.length} times`;
+    if (SELECTING_FLAGS.has(long)) throw badUsage(repeated, "run the command once for each value");
     // The last one counts, as in other programs.
-    if (!flag.many && earlier.some((text) => text !== last)) {
-      warnings.push(`${shown} is given ${texts.length} times: only the last value counts`);
-    }
+    warnings.push(`${repeated}: only the last value counts`);
   }
 
   const left = [...values.slice(path.length), ...afterDashes].map(String);
@@ -191,7 +204,13 @@ export function argumentsOf(
   if (left[0] !== undefined) throw badUsage(`unknown command or value "${left[0]}"`, hint);
 
   const defaulted = (parsed as { readonly defaulted?: object }).defaulted ?? {};
-  warnings.push(...ignoredIn(command, args, defaulted), ...takenAsSwitches(command, args, words));
+  refuseValueAsSwitch(command, args, words);
+  const [refused] = withoutEffect(command.refuses ?? [], command, args, defaulted);
+  if (refused !== undefined) throw badUsage(refused.text, refused.fix);
+
+  const overridden = args["writeOut"] === "json" ? [] : [["write-out", "with", "json"] as const];
+  const ignores = [...(command.ignores ?? []), ...overridden];
+  warnings.push(...withoutEffect(ignores, command, args, defaulted).map(({ text }) => text));
   for (const warning of warnings) warn(warning);
   return { ...args, writeOut: args["json"] === true ? "json" : args["writeOut"] };
 }
@@ -264,29 +283,32 @@ function flagValueOf(flag: Flag, shown: string, text: string): unknown {
   throw invalidValue(shown, "the value is empty", "give one, or leave the flag out");
 }
 
-/** Returns warnings about flags that have no effect in their combination. */
-function ignoredIn(
-  { ignores = [], positionals }: Command,
+/** Describes those of the `combinations` that the line has. */
+function withoutEffect(
+  combinations: readonly Ignored[],
+  { positionals }: Command,
   args: Readonly<Record<string, unknown>>,
   defaulted: object,
-): readonly string[] {
+): readonly { readonly text: string; readonly fix: string }[] {
   const isGiven = (name: string): boolean => {
     const value = [args[argumentName(name)] ?? []].flat();
     return !(name in defaulted) && value.length > 0 && value[0] !== false;
   };
   const shown = (name: string) => (name in positionals ? `<${name}>` : `--${name}`);
-  const overridden = args["writeOut"] === "json" ? [] : [["write-out", "with", "json"] as const];
-  return [...ignores, ...overridden]
+  return combinations
     .filter(([name, when, other]) => isGiven(name) && isGiven(other) === (when === "with"))
-    .map(([name, when, other]) => `${shown(name)} has no effect ${when} ${shown(other)}`);
+    .map(([name, when, other]) => ({
+      text: `${shown(name)} has no effect ${when} ${shown(other)}`,
+      fix: when === "with" ? "leave out one of them" : `add ${shown(other)}, or leave it out`,
+    }));
 }
 
-/** Warns of lines such as `append -q true`, where yargs takes the record for the flag's value. */
-function takenAsSwitches(
+/** Refuses lines such as `append -q true`, where yargs takes the record for the flag's value. */
+function refuseValueAsSwitch(
   { flags, positionals }: Command,
   args: Readonly<Record<string, unknown>>,
   words: readonly string[],
-): readonly string[] {
+): void {
   const hasRoom = Object.entries(positionals).some(
     ([name, { many }]) => many || args[name] === undefined,
   );
@@ -294,12 +316,14 @@ function takenAsSwitches(
     .filter(([, { type }]) => type === "boolean")
     .flatMap(([long, flag]) => spellingsOf(long, flag));
 
-  return beforeDashes(words).flatMap((word, at) => {
+  for (const [at, word] of beforeDashes(words).entries()) {
     const flag = words[at - 1] ?? "";
-    if (!hasRoom || !switches.includes(flag) || (word !== "true" && word !== "false")) return [];
-    const ways = `write ${flag}=${word} for that, or -- before a value`;
-    return `"${word}" is taken as the setting of ${flag}, not as a value of the command; ${ways}`;
-  });
+    if (!hasRoom || !switches.includes(flag) || (word !== "true" && word !== "false")) continue;
+    throw badUsage(
+      `"${word}" may be the setting of ${flag}, or a value of the command`,
+      `write ${flag}=${word} for the setting, or -- before a value`,
+    );
+  }
 }
 
 function valueOf({ choiceHint, choices, read }: Flag, shown: string, text: string): unknown {

@@ -159,8 +159,8 @@ export const append = defineCommand({
     "lost, nothing is written twice.",
   positionals,
   flags,
+  refuses: [["delimiter", "with", "value"]],
   ignores: [
-    ["delimiter", "with", "value"],
     ["delimiter", "with", "objects"],
     ["delimiter", "with", "key-field"],
   ],

@@ -36,7 +36,7 @@ import { confirm, say, sayWhileWaiting } from "../output/terminal.ts";
 import { onHangup } from "../hangup.ts";
 import { downLines } from "../supervisor/failed-start.ts";
 import { onCtrlC, onStopSignal } from "../stop-signals.ts";
-import { envFileNotice } from "../supervisor/env-file.ts";
+import { requireEnvFileApplied } from "../supervisor/env-file.ts";
 import { hideFromGit, removeGitIgnore } from "../../server/git-ignore.ts";
 import { adoptCopiedData, requireOwnAddresses } from "../supervisor/copied-data.ts";
 
@@ -102,8 +102,7 @@ export const up = defineCommand({
     }
 
     const commands = cluster.processes.map(({ command }) => command);
-    const notice = envFileNotice(cluster.directory, commands);
-    if (notice !== undefined) say(notice);
+    requireEnvFileApplied(cluster.directory, commands);
 
     if (fresh) {
       requireNamedOrKnown(cluster);

@@ -16,7 +16,7 @@ import { describedFiles, type SnapshotFile } from "../../storage/recovery/list.t
 import type { Checkpoint } from "../../storage/types.ts";
 import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import { defineCommand, integer } from "../command.ts";
-import { logIdAt, pathOfLog, warnIfIncomplete } from "../directories/directory-logs.ts";
+import { logIdAt, pathOfLog, reportLostEnd } from "../directories/directory-logs.ts";
 import { corruptionFound } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../directories/hexdump.ts";
 import { BufferedOutput } from "../output/buffered-output.ts";
@@ -81,7 +81,7 @@ export const dump = defineCommand({
       const ofLog = cipher?.forLog(await logIdAt(path));
       const records = args.records ? recordReader(ofLog) : undefined;
       const journals = new Journals(nodeFileSystem);
-      await warnIfIncomplete(path, journals);
+      await reportLostEnd(path, journals);
       yield* hexdump ? hexdumpOf(path, journals) : itemsIn(path, journals, writeOut, records);
     };
 

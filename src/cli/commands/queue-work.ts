@@ -183,7 +183,7 @@ export const work = defineCommand({
     "running commands finish, and a second signal ends them.",
   positionals,
   flags,
-  ignores: [
+  refuses: [
     ["retry-later-delay", "without", "retry-later-exit"],
     ["delimiter", "without", "source"],
     ["key-delimiter", "without", "source"],

@@ -41,8 +41,8 @@ export const matrix = defineCommand({
     only: { default: "", describe: "Cells by number: 7,4090-4095" },
     jobs: { read: integer(), describe: "Processes; default: one for each core" },
   },
-  ignores: [
-    ["every", "with", "only"],
+  ignores: [["every", "with", "only"]],
+  refuses: [
     ["variant", "with", "flips"],
     ["variant", "with", "cuts"],
     ["variant", "with", "extents"],

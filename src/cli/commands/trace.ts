@@ -61,6 +61,8 @@ export const trace = defineCommand({
     ["event", "with", "out"],
     ["node", "with", "out"],
     ["heartbeats", "without", "messages"],
+  ],
+  refuses: [
     ["event", "with", "messages"],
     ["last", "with", "messages"],
   ],
@@ -83,7 +85,8 @@ export const trace = defineCommand({
       );
     }
     if (source !== undefined && args.out !== undefined) {
-      say(`warning: ${isOfFile ? "--out has no effect with a file" : "--out records all nodes"}`);
+      if (isOfFile) throw invalidValue("--out", "it records a running cluster", "copy the file");
+      say("warning: --out records all nodes");
     }
 
     if (isOfFile) return printFile(source, args);

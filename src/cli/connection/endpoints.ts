@@ -1,11 +1,10 @@
 import { InvalidValue, parseAddress } from "../../runtime/config/quantity.ts";
 import { invalidValue, reportOf } from "../failure.ts";
-import { say } from "../output/terminal.ts";
 import { findProject } from "./project.ts";
 
 const DEFAULT_ENDPOINTS = ["127.0.0.1:7101", "127.0.0.1:7102", "127.0.0.1:7103"];
 
-/** The endpoints by project folder. A command that polls reads the Procfile, and warns, once. */
+/** The endpoints by project folder. A command that polls reads the Procfile once. */
 const ofProcfiles = new Map<string, Promise<readonly string[]>>();
 
 /**
@@ -45,13 +44,12 @@ async function endpointsOfProcfile(directory: string, text: string): Promise<rea
     }
     return joins ? DEFAULT_ENDPOINTS : addresses;
   } catch (thrown) {
-    // Another tool may run these lines on the default ports, with variables that only it knows.
-    say(
-      `warning: cannot tell the ports from the Procfile in ${directory}: ` +
-        `${reportOf(thrown).message}\n` +
-        "trying the default ports, which may be another cluster's; BALSA_ENDPOINTS names yours",
+    // Another cluster may have the default ports.
+    throw invalidValue(
+      `the Procfile in ${directory}`,
+      `cannot tell the ports: ${reportOf(thrown).message}`,
+      "name the nodes with --endpoints or BALSA_ENDPOINTS",
     );
-    return DEFAULT_ENDPOINTS;
   }
 }
 

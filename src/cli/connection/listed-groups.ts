@@ -17,6 +17,7 @@ import { printable } from "../../common/printable.ts";
 import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { sourceText } from "../../wire/answers/group-position.ts";
 import { invalidValue } from "../failure.ts";
+import { EXIT } from "../failure.ts";
 import { say } from "../output/terminal.ts";
 import { givenLog, inOnePartition } from "../arguments/log-flag.ts";
 import { type LogCommandArguments, withLog } from "./cluster-logs.ts";
@@ -153,7 +154,8 @@ async function kafkaReaders(log: string, client: Client): Promise<readonly Consu
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
     if (code !== "PERMISSION_DENIED") {
-      say(`warning: Kafka groups are left out, as the default log does not answer: ${message}`);
+      say(`balsa: Kafka groups are left out, as the default log does not answer: ${message}`);
+      process.exitCode = EXIT.noQuorum;
     }
     return [];
   }

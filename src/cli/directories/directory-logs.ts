@@ -7,7 +7,7 @@ import { nodeFileSystem } from "../../storage/node-file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
-import { invalidValue } from "../failure.ts";
+import { EXIT, invalidValue } from "../failure.ts";
 import { givenLog, type LogArguments } from "../arguments/log-flag.ts";
 import { shellWord } from "../output/shell-path.ts";
 import { say } from "../output/terminal.ts";
@@ -64,12 +64,18 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
   return first?.path ?? path;
 }
 
-/** Tells the user if the newest entries of the log at `path` may be missing from the output. */
-export async function warnIfIncomplete(path: string, journals: Journals): Promise<void> {
+/** Reports if the newest entries of the log at `path` may be missing from the output. */
+export async function reportLostEnd(path: string, journals: Journals): Promise<void> {
   const problem = (await journals.check(path))?.find(losesEntries);
   if (problem === undefined) return;
-  say(`warning: the newest entries may be missing: ${problem.file}: ${problem.what}`);
+  reportPartial(path, `the newest entries may be missing: ${problem.file}: ${problem.what}`);
+}
+
+/** Lets the command print what it can read, but makes it end with the exit code for corruption. */
+export function reportPartial(path: string, what: string): void {
+  say(`balsa: ${what}`);
   say(`next: balsa verify ${shellWord(path)}`);
+  process.exitCode = EXIT.corruption;
 }
 
 /** Returns the id of the log whose directory is `path` or contains it. */

@@ -8,11 +8,9 @@ import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { listCompacted, listSegments } from "../../storage/recovery/list.ts";
 import type { WireSegmentOutlook } from "../../wire/messages/admin-messages.ts";
 import { type LogCommandArguments, withLog } from "../connection/cluster-logs.ts";
-import { pathOfLog, warnIfIncomplete } from "./directory-logs.ts";
+import { pathOfLog, reportLostEnd, reportPartial } from "./directory-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { untilText } from "../output/numbers.ts";
-import { shellWord } from "../output/shell-path.ts";
-import { say } from "../output/terminal.ts";
 
 /** The positional of commands that read a node or a data directory. */
 export const whereFlag = {
@@ -49,7 +47,7 @@ export async function findSegments(
   if (where !== undefined && isPath(where)) {
     const path = await pathOfLog(where, args);
     const journals = new Journals(nodeFileSystem);
-    await warnIfIncomplete(path, journals);
+    await reportLostEnd(path, journals);
     return { where: path, segments: await segmentsIn(path, journals), live: undefined };
   }
   return withLog(args, async ({ admin }) => {
@@ -68,8 +66,7 @@ export async function segmentsIn(
   const unread: number[] = [];
   const state = await stateIn(path, journals, (index) => unread.push(index));
   if (state !== undefined && unread.length > 0) {
-    say(`warning: entry ${unread[0]} in ${path} is unreadable, so records and keys may be missing`);
-    say(`next: balsa verify ${shellWord(path)}`);
+    reportPartial(path, `entry ${unread[0]} is unreadable, so records and keys may be missing`);
   }
   return withKeys(state, [...views, ...segments.map(withRecords)]);
 }

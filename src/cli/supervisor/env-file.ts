@@ -2,22 +2,31 @@ import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { variablesIn } from "../../runtime/config/variables.ts";
+import { invalidValue } from "../failure.ts";
+
+/** Commands read these too, so a project may set them for its clients only. */
+const OF_CLIENTS = /^BALSA_TLS_/;
 
 /**
- * Returns a notice if the file `.env` has variables that foreman would give to the nodes of these
- * commands. It names no values, because they may be secret.
+ * Refuses to start nodes without the variables that foreman would give them from the file `.env`,
+ * such as an encryption key. The error names no values, because they may be secret.
+ * @throws Failure
  */
-export function envFileNotice(directory: string, commands: readonly string[]): string | undefined {
-  if (commands.every((command) => /\.env\b|\bdotenv/.test(command))) return undefined;
+export function requireEnvFileApplied(directory: string, commands: readonly string[]): void {
+  if (commands.every((command) => /\.env\b|\bdotenv/.test(command))) return;
   const values = readEnvFile(join(directory, ".env"));
-  const settings = variablesIn(values).filter(({ meaning }) => meaning.type !== "unknown");
+  const settings = variablesIn(values).filter(
+    ({ meaning, name }) => meaning.type !== "unknown" && !OF_CLIENTS.test(name),
+  );
   const expanded = commands.join(" ").match(/(?<=\$\{?)\w+/g) ?? [];
   const used = new Set([...settings.map(({ name }) => name), ...expanded]);
   const missed = Object.keys(values).filter((name) => used.has(name) && !(name in process.env));
-  if (missed.length === 0) return undefined;
-  return (
-    `warning: .env sets ${missed.join(", ")}, but \`balsa cluster up\` does not read that file; ` +
-    "to use it, first run `set -a; . ./.env; set +a` in its folder"
+  if (missed.length === 0) return;
+
+  throw invalidValue(
+    ".env",
+    `it sets ${missed.join(", ")}, but \`balsa cluster up\` does not read that file`,
+    "first run `set -a; . ./.env; set +a` in its folder, or take these out of it",
   );
 }
 

@@ -1,8 +1,8 @@
 import { copyError, invalid, type LogError } from "../../common/errors.ts";
 import type { AppendRequest } from "../../wire/messages/log-messages.ts";
-import { hasOtherKeys } from "../../wire/records/key-condition.ts";
+import { hasOtherKeys, severalKeys } from "../../wire/records/key-condition.ts";
 import { kindOf } from "./append-arguments.ts";
-import type { UsageWarnings, Names } from "../usage-warnings.ts";
+import type { Names } from "../usage-warnings.ts";
 import type { AppendInput } from "../record.ts";
 
 /** What must be true of the log for an append to be written. */
@@ -14,7 +14,8 @@ export interface AppendExpectation {
   /**
    * The newest record of the key must have this offset, which proves that nobody else has changed
    * the key meanwhile. In a batch, only the key of the first record is checked. `null` requires
-   * that the key does not exist or is deleted. The log needs `key.index`, or compaction.
+   * that the key does not exist or is deleted, and that the batch has no other key. The log needs
+   * `key.index`, or compaction.
    */
   readonly lastKeyOffset?: number | null;
 }
@@ -48,21 +49,17 @@ const EXAMPLE = "expect: { nextOffset } or expect: { lastKeyOffset }";
  * @throws LogError INVALID_ARGUMENT
  */
 export function conditionIn(
-  call: string,
+  _call: string,
   options: ConditionOptions,
   inputs: readonly unknown[],
-  mistakes: UsageWarnings | undefined,
+  _mistakes: unknown,
 ): AppendExpectation | undefined {
   const condition = givenCondition(options, inputs[0]);
   if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[])) {
-    mistakes?.report(call, "several keys", () => ONLY_FIRST_KEY);
+    throw severalKeys();
   }
   return condition;
 }
-
-const ONLY_FIRST_KEY =
-  "checks only that the key of the first record does not exist, but the batch has other keys " +
-  "too. To check each key, append its records on their own.";
 
 function givenCondition(options: ConditionOptions, first: unknown): AppendExpectation | undefined {
   const { expect, ifOffset } = options;

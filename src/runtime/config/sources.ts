@@ -149,8 +149,8 @@ function readVariables(environment: ConfigSources["environment"], { problems, no
     } else if (meaning.type === "noEffect") {
       notices.push({ origin, message: `has no effect: ${meaning.reason}` });
     } else if (meaning.type === "foreign") {
-      notices.push({ origin, message: `is ignored: unknown variable, ${meaning.advice}` });
-    } else if (meaning.isMistyped) problems.push({ origin, message: meaning.message });
+      problems.push({ origin, message: `unknown variable, ${meaning.advice}` });
+    } else if (meaning.mistyped !== undefined) problems.push({ origin, message: meaning.message });
     // This is only a notice, because scripts have their own variables, such as BALSA_VERSION.
     else notices.push({ origin, message: `is ignored: ${meaning.message}` });
   }

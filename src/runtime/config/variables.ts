@@ -22,11 +22,6 @@ const TOOL_VARIABLES = [
 /** Matches the variables that Kubernetes sets for every service whose name begins with `balsa`. */
 const OF_KUBERNETES = /_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)|_PORT=(tcp|udp|sctp):/;
 
-/** Released nodes ignore this name, so its value may be one with which they could not start. */
-const STILL_IGNORED = "BALSA_MESSAGE_MAX_BYTES";
-/** Released nodes lack these settings, and start with a variable that resembles one of them. */
-const NEWER_SETTINGS = /SEGMENT_RECORDS|COMPACTION_WINDOW/;
-
 const KEY_BY_FLAG = new Map(CONFIG_KEYS.map(({ key, flag }) => [environmentName(flag), key]));
 
 /** A `BALSA_*` variable that is set, and that is either meant for a node or unknown. */
@@ -38,7 +33,8 @@ export interface Variable {
 
 interface UnknownVariable {
   readonly type: "unknown";
-  /** True if the name differs from that of a known variable by only one or two letters. */
+  /** The known variable from whose name this one differs by only one or two letters. */
+  readonly mistyped: string | undefined;
   readonly isMistyped: boolean;
   readonly message: string;
 }
@@ -56,7 +52,7 @@ export function variablesIn(
     const key = KEY_BY_FLAG.get(name);
     if (key !== undefined) return [{ name, value, meaning: { type: "setting", key } }];
 
-    const meaning = name === STILL_IGNORED ? undefined : meaningOf(name.slice(PREFIX.length));
+    const meaning = meaningOf(name.slice(PREFIX.length));
     return [{ name, value, meaning: meaning ?? unknown(name, value) }];
   });
 }
@@ -76,8 +72,7 @@ function unknown(name: string, value: string): UnknownVariable {
   const guess = near ?? (meant && PREFIX + meant);
   const help = advice ?? (guess && `did you mean ${guess}?`);
   const message = help === undefined ? "unknown variable" : `unknown variable, ${help}`;
-  const isMistyped = near !== undefined && !NEWER_SETTINGS.test(near);
-  return { type: "unknown", isMistyped, message };
+  return { type: "unknown", mistyped: near, isMistyped: near !== undefined, message };
 }
 
 /**

@@ -58,6 +58,21 @@ export function tombstoneBatch(name: string, key: string): DrawnBatch {
   return { values: [value], keys: [key], deletes: [true], inputs: [input] };
 }
 
+/** Cuts a batch before its second key if the condition is `null`, which refuses several keys. */
+export function batchFor(lastKeyOffset: number | null, drawn: DrawnBatch): DrawnBatch {
+  if (lastKeyOffset !== null) return drawn;
+
+  const { deletes, inputs, keys = [], values } = drawn;
+  const other = keys.findIndex((key) => key !== undefined && key !== keys[0]);
+  const cut = <T>(all: readonly T[]): readonly T[] => (other === -1 ? all : all.slice(0, other));
+  return {
+    values: cut(values),
+    keys: cut(keys),
+    deletes: deletes && cut(deletes),
+    inputs: cut(inputs),
+  };
+}
+
 interface DrawnKey {
   readonly key: string | undefined;
   readonly deleted: boolean;

@@ -4,7 +4,7 @@ import type { Producer } from "../../client/producer/producer.ts";
 import type { ErrorCode, LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { AppendOperation } from "../observations/history.ts";
-import { type DrawnBatch, tombstoneBatch } from "./batch.ts";
+import { batchFor, type DrawnBatch, tombstoneBatch } from "./batch.ts";
 import type { Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
@@ -71,7 +71,7 @@ export class ConditionalWriter extends Writer {
     // `end` is the log's next offset if nobody else writes and all conditions of the burst hold.
     let end = this.operations.acknowledgedEnd;
     for (let left = randomInteger(this.random, 2, BURST); left > 0; left--) {
-      const drawn = this.draw();
+      let drawn = this.draw();
       const key = this.#conditionKey(drawn);
       const kind = this.oneOf("plain", "end", "known", "known", "known", "absent");
       if (kind === "plain") void this.#append(session, drawn, undefined);
@@ -80,10 +80,13 @@ export class ConditionalWriter extends Writer {
         // but may be true when the append is retried.
         void this.#append(session, drawn, { nextOffset: end + this.oneOf(0, 0, 1, 2) });
       } else if (kind === "known") {
-        void this.#append(session, drawn, { lastKeyOffset: this.#newest.get(key) ?? null });
+        const lastKeyOffset = this.#newest.get(key) ?? null;
+        drawn = batchFor(lastKeyOffset, drawn);
+        void this.#append(session, drawn, { lastKeyOffset });
       } else {
         // This append expects the key to be absent, and a deletion of the key is sent right after
         // it. If the deletion overtook the append, the condition would wrongly become true.
+        drawn = batchFor(null, drawn);
         void this.#append(session, drawn, { lastKeyOffset: null });
         const deletion = tombstoneBatch(`${this.name}.del-${++this.#deletions}-0`, key);
         void this.#append(session, deletion, undefined);

@@ -4,7 +4,7 @@ import type { Producer } from "../../client/producer/producer.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { HistoryRead } from "../observations/programs-record.ts";
-import { type DrawnBatch, nameOfRead } from "./batch.ts";
+import { type DrawnBatch, nameOfRead, batchFor } from "./batch.ts";
 import { Program, type Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
@@ -67,9 +67,10 @@ export class HistoryClient extends Writer {
     return read;
   }
 
-  async #change(producer: Producer, drawn: DrawnBatch, read: HistoryRead): Promise<void> {
+  async #change(producer: Producer, whole: DrawnBatch, read: HistoryRead): Promise<void> {
     const { operations } = this;
     const lastKeyOffset = read.records.at(-1)?.offset ?? null;
+    const drawn = batchFor(lastKeyOffset, whole);
     read.appendAt = operations.appends.length;
     const append = operations.beginAppend(this.name, drawn);
     try {

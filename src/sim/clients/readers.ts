@@ -6,7 +6,7 @@ import { randomInteger } from "../../common/ports.ts";
 import type { KeyRead, ReadOperation } from "../observations/history.ts";
 import type { Delivery } from "../observations/programs-record.ts";
 import { nameOfRecord } from "../observations/read-log.ts";
-import { type DrawnBatch, nameOfRead } from "./batch.ts";
+import { type DrawnBatch, nameOfRead, batchFor } from "./batch.ts";
 import type { Operations } from "./operations.ts";
 import { Program, type Run } from "./program.ts";
 import { Writer } from "./writers.ts";
@@ -182,10 +182,11 @@ export class KeyClient extends Writer {
 
   async #change(
     producer: Producer,
-    drawn: DrawnBatch,
+    whole: DrawnBatch,
     lastKeyOffset: number | null,
   ): Promise<void> {
     const { operations } = this;
+    const drawn = batchFor(lastKeyOffset, whole);
     const operation = operations.beginAppend(this.name, drawn);
     operation.lastKeyOffset = lastKeyOffset;
     try {

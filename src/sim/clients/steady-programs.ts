@@ -2,7 +2,7 @@ import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { AppendOptions, Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { type DrawnBatch, drawBatch, nameOfRead } from "./batch.ts";
+import { type DrawnBatch, drawBatch, nameOfRead, batchFor } from "./batch.ts";
 import { runHealthyWorker, unblock } from "./drain-work.ts";
 import { GroupResults } from "./groups.ts";
 import { noteChange } from "./log-admin-client.ts";
@@ -109,7 +109,7 @@ export const changeKeys: SteadyProgram = (run) => {
     const key = drawn.keys?.[0];
     if (key === undefined) return;
     const lastKeyOffset = (await view.entry(key))?.offset ?? null;
-    await append(run, producer, drawn, { expect: { lastKeyOffset } });
+    await append(run, producer, batchFor(lastKeyOffset, drawn), { expect: { lastKeyOffset } });
   });
 };
 

@@ -25,11 +25,13 @@ export function checkKeyCondition(records: readonly Keyed[], lastKeyOffset: numb
       hint: "give the first record a key: -k KEY, or ?key=KEY over HTTP",
     });
   }
-  if (lastKeyOffset === null && hasOtherKeys(records)) {
-    throw new LogError(
-      "INVALID_ARGUMENT",
-      'the records have several keys, and the condition "none" would check only the first',
-      { hint: "append the records of each key on their own" },
-    );
-  }
+  if (lastKeyOffset === null && hasOtherKeys(records)) throw severalKeys();
+}
+
+export function severalKeys(): LogError {
+  return new LogError(
+    "INVALID_ARGUMENT",
+    "the records have several keys, and only the first would be checked for being new",
+    { hint: "append the records of each key on their own, or expect the next offset of the log" },
+  );
 }

@@ -14,7 +14,7 @@ describe("the arguments of a command", () => {
     ["append -w bad -w json x", { writeOut: "json", value: ["x"] }],
     ["append completion", { value: ["completion"] }],
     ["append a -- -x --json --help", { value: ["a", "-x", "--json", "--help"], writeOut: "table" }],
-    ["append -k a -k 007 x", { key: "007", value: ["x"] }],
+    ["append --producer a --producer 007 x", { producer: "007", value: ["x"] }],
     ["append -H a=1 -H b=2 x", { header: [expect.anything(), expect.anything()], value: ["x"] }],
     ["append --key=-a x", { key: "-a", value: ["x"] }],
     ["append --print-acks x", { printAcks: true, value: ["x"] }],
@@ -75,11 +75,13 @@ describe("A flag that a command ignores", () => {
     ["append --quiet=maybe x", 3, '--quiet: "maybe" is neither true nor false'],
     ["append --key-delimiter= x", 3, "--key-delimiter: the value is empty"],
     ["restore no-such-backups --data-dir=", 3, "--data-dir: the value is empty"],
-    ["append -k a -k b x", 0, "warning: -k is given 2 times: only the last value counts"],
-    ["append -D ; a;b", 0, "warning: --delimiter has no effect with <value>"],
+    ["append -k a -k b x", 128, "-k is given 2 times"],
+    ["append --timeout 1s --timeout 2s x", 0, "warning: --timeout is given 2 times: only the last"],
+    ["queue work q -J -- cat", 128, "--from-json has no effect without --source"],
+    ["append -D ; a;b", 128, "--delimiter has no effect with <value>"],
     ["append -w simple --json x", 0, "warning: --write-out has no effect with --json"],
     ["append --tls-key k x", 0, "warning: --tls-key has no effect without --tls-ca"],
-    ["append -q true", 0, 'warning: "true" is taken as the setting of -q'],
+    ["append -q true", 128, "write -q=true for the setting"],
   ])("is reported: %s", async (line, code, said) => {
     expect(await answerTo(line)).toEqual([code, expect.stringContaining(said)]);
   });

@@ -241,28 +241,21 @@ describe("a variable", () => {
     );
   });
 
-  it.each(["BALSA_SEGMENT_SECONDS", "BALSA_LOG_SEGMENT_SECONDS"])(
-    "gets only a notice if it resembles a setting that released nodes lack: %s",
-    (name) => {
-      const { notices } = resolve("", { [name]: "3600" });
-
-      expect(notices).toEqual([expect.stringMatching(/is ignored: .* \w+SEGMENT_RECORDS\?/)]);
-    },
-  );
+  it.each([
+    ["BALSA_SEGMENT_SECONDS", "did you mean BALSA_SEGMENT_RECORDS?"],
+    ["BALSA_LOG_RETENTION_HOURS", '"log.retention.ms"'],
+    ["BALSA_MESSAGE_MAX_BYTES", "1048588"],
+  ])("is refused as in a file: %s", (name, text) => {
+    expect(() => resolve("", { [name]: "5000000" })).toThrow(text);
+  });
 
   it("gets a notice when it is unknown, unless Kubernetes set it", () => {
     const { notices } = resolve("", {
-      BALSA_LOG_RETENTION_HOURS: "1",
-      BALSA_MESSAGE_MAX_BYTES: "5000000",
       BALSA_PORT: "7101",
       BALSA_PEERS_PORT: "tcp://10.0.0.1:7201",
       BALSA_PEERS_PORT_7201_TCP_ADDR: "10.0.0.1",
       BALSA_SERVICE_PORT_CLIENT: "7101",
     });
-    expect(notices).toEqual([
-      expect.stringMatching(/^BALSA_LOG_RETENTION_HOURS: is ignored: .*"log.retention.ms"/),
-      expect.stringMatching(/^BALSA_MESSAGE_MAX_BYTES: is ignored: /),
-      "BALSA_PORT: is ignored: unknown variable",
-    ]);
+    expect(notices).toEqual(["BALSA_PORT: is ignored: unknown variable"]);
   });
 });

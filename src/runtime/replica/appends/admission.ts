@@ -19,7 +19,8 @@ import {
   type RememberedAppend,
 } from "../../../statemachine/cursors.ts";
 import { checkControl } from "../../../statemachine/log-state.ts";
-import { recordOfBatch } from "../../../wire/records/record-batch.ts";
+import { hasOtherKeys, severalKeys } from "../../../wire/records/key-condition.ts";
+import { recordOfBatch, splitBatch } from "../../../wire/records/record-batch.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import type { AppendAck, Expectation } from "./append-api.ts";
 import { CommittedKeys, type KeyIndexes } from "./committed-keys.ts";
@@ -250,6 +251,7 @@ export class AppendChecks {
     if (lastKeyOffset === undefined) return undefined;
     const { key } = recordOfBatch(payload, 0);
     if (key === undefined) return () => NO_KEY;
+    if (lastKeyOffset === null && hasOtherKeys(splitBatch(payload))) return severalKeys;
 
     const newest = this.#keys.newest(key);
     if (newest instanceof LogError) {

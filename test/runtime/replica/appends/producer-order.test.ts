@@ -94,3 +94,21 @@ describe("the appends of one producer, with a condition on a key", () => {
     expect(await cluster.result(sent)).toEqual(["EXPECTATION_FAILED", 1]);
   });
 });
+
+it("A leader refuses to check that only the first of several keys is new", async () => {
+  const { cluster, leader } = await start();
+  const records = ["a", "b"].map((key) => ({
+    key: Buffer.from(key),
+    value: undefined,
+    headers: [],
+  }));
+  const batch = { payload: encodeRecordBatch(records), recordCount: 2, producer: undefined };
+
+  const answer = new Promise((resolve) =>
+    leader.defaultLog
+      .replica()
+      .proposals.append({ ...batch, expect: { lastKeyOffset: null } }, resolve),
+  );
+
+  expect(await cluster.result(answer)).toMatchObject({ code: "INVALID_ARGUMENT" });
+});

@@ -319,7 +319,7 @@ function refuseMisspelt(
 
 /** Options that would decide what a call reads or writes, if the call had them. */
 const DECISIVE: ReadonlySet<string> = new Set([
-  ...["log", "topic", "partition", "clusterId", "codec", "key", "keyPrefix", "headers"],
+  ...["topic", "partition", "clusterId", "codec", "key", "keyPrefix", "headers"],
   ...["from", "to", "backward", "expect", "ifOffset", "delayMs", "runAt", "sequence"],
 ]);
 
@@ -332,8 +332,6 @@ function refuseMisplaced(
 ): void {
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name) || !DECISIVE.has(name)) continue;
-    // A program's own options may have a logger under this name.
-    if (name === "log" && typeof value !== "string") continue;
     const advice = ELSEWHERE.find(([words]) => words.test(name))?.[1];
     throw invalid(`${call} has no option ${quoted([path + name])}`, advice ?? "");
   }

@@ -422,7 +422,7 @@ describe("An unknown option", () => {
     const { client, cluster } = await start();
     const put = (options: unknown) => client.view().put("k", "v", js(options));
 
-    expect(() => client.view(js({ log: "orders" }))).toThrow(refusal('"log"', "client.log("));
+    expect(() => client.view(js({ topic: "orders" }))).toThrow(refusal('"topic"', "client.log("));
     expect(() => client.producer(js({ delayMs: 9 }))).toThrow(refusal('"delayMs"', "each append"));
     expect(() => client.tail(js(5))).toThrow(refusal("options of tail() are 5", "Write { from"));
     await expect(client.read(0, 9, js({ key: "k" }))).rejects.toThrow('no option "key"');
@@ -488,7 +488,6 @@ describe("The check of options", () => {
     ["the first argument of connect()", { tls: {} }],
     ['options "a", "constructor". The names are from, keyPrefix,', { a: 1, constructor: 2 }],
     ["ignores a boolean as its options", false],
-    ['ignores the option "log"', { log: console }],
   ])("says once: %s", (text, options) => {
     expect(warningsFor(options, options)).toEqual([expect.stringContaining(text)]);
   });

@@ -86,7 +86,7 @@ describe("kv", () => {
     expect(code).toBe(3);
     expect(stderr).toContain("the log is not compacted by key");
     expect(stderr).toContain("balsa config set cleanup.policy=compact");
-    await single.balsa(["config", "set", "cleanup.policy=compact"]);
+    await single.balsa(["config", "set", "cleanup.policy=compact", "--yes"]);
     expect(await kv("get", "a")).toBe("2\n");
   });
 });

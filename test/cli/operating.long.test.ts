@@ -210,7 +210,7 @@ describe("the settings of the log", () => {
     [["retention.bytes=1KiB"], "retention.bytes 1024 is less than one segment.bytes 16384"],
     [["segment.bytes=1"], "segmentBytes cannot be 1"],
   ])("refuse %j", async (words, message) => {
-    const refused = await single.balsa(["config", "set", ...words, "--json"]);
+    const refused = await single.balsa(["config", "set", ...words, "--yes", "--json"]);
     expect(refused.code).toBe(3);
     expect(errorOf(refused).message).toContain(message);
   });

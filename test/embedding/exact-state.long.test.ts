@@ -145,7 +145,7 @@ describe("an operator", () => {
     await appendMany(node, 5);
     const settings = ["cleanup.policy=compact", "retention.ms=1s", "retention.bytes=1GiB"];
     for (const setting of settings) {
-      expect(await run(node, `config set ${setting}`)).toMatchObject({
+      expect(await run(node, `config set ${setting} --yes`)).toMatchObject({
         code: 3,
         stderr: expect.stringContaining("delete records of the state"),
       });
@@ -179,7 +179,7 @@ describe("a log that was changed by a node without the program", () => {
 
   it("is not compacted by its settings, which `check` asks to change", async () => {
     const counter = new Counter();
-    const compact = "config set cleanup.policy=compact,delete retention.bytes=2KiB";
+    const compact = "config set cleanup.policy=compact,delete retention.bytes=2KiB --yes";
     await using node = await startAfter(counter, compact);
     await appendMany(node, 100);
     await using client = await connect(node.endpoint);

@@ -92,7 +92,7 @@ describe("The examples", () => {
   });
 
   it("use the log as a map, once it is compacted by key", async () => {
-    await balsaAt(cluster, "config", "set", "cleanup.policy=compact");
+    await balsaAt(cluster, "config", "set", "cleanup.policy=compact", "--yes");
     const lines = (await example("5-view.js")).trimEnd().split("\n");
     expect(lines.map((line) => line.replace(/\d+$/, "N"))).toEqual([
       "{ url: 'http://b' }",

@@ -356,7 +356,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await run("cluster restart");
     await run("wait --for healthy");
 
-    await run("config set cleanup.policy=compact");
+    await run("config set cleanup.policy=compact --yes");
     await run(
       "append -K :",
       lines((at) => Buffer.from(`${at % 7}:${at}\n`)),

@@ -1,18 +1,13 @@
-import type { Client, Log, LogSettings } from "../../client/index.ts";
+import type { LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
 import { settingText } from "../../runtime/config/quantity.ts";
-import { logFlags, partitionsIn, withLog } from "../connection/cluster-logs.ts";
+import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
-import {
-  deletionsBy,
-  notesOn,
-  withImpliedLimits,
-  withSmallerSegments,
-} from "../settings/deleting-settings.ts";
+import { confirmDeletions } from "../settings/confirm-deletions.ts";
+import { notesOn, withImpliedLimits, withSmallerSegments } from "../settings/deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
-import { pluralize } from "../output/numbers.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output/output.ts";
 import {
   assignment,
@@ -22,9 +17,7 @@ import {
   settingNamed,
   valueText,
 } from "../settings/settings-text.ts";
-import { confirm, say } from "../output/terminal.ts";
-import { topicOf } from "../../common/topics.ts";
-import { exactName } from "../../common/partition-name.ts";
+import { say } from "../output/terminal.ts";
 
 export const print = defineCommand({
   details:
@@ -100,7 +93,8 @@ export const set = defineCommand({
     "Writes an entry to the log, so all nodes change at the same point of it. Settings that are\n" +
     "not named stay. `unlimited` or -1 removes a limit, such as segment.ms or retention.*.\n" +
     "A retention below segment.bytes or local.retention.* lowers those too, and shows them.\n" +
-    "On a terminal it asks first if the settings let the nodes delete records.\n" +
+    "On a terminal it asks first if the settings let the nodes delete records. In a script, a\n" +
+    "change that deletes records at once needs --yes.\n" +
     "Retention deletes whole segments, so a record stays for up to retention.ms plus segment.ms.",
   positionals: {
     setting: {
@@ -121,10 +115,7 @@ export const set = defineCommand({
     const { before, after, changes } = await withLog(args, async (log, client) => {
       const current = await log.admin.settings();
       const wanted = withImpliedLimits(current, given);
-      // Ask only on a terminal. A script is not asked, even if it redirects only stderr.
-      if (!args.yes && process.stdin.isTTY && process.stderr.isTTY) {
-        await confirmDeletions(client, log, wanted);
-      }
+      if (!args.yes) await confirmDeletions(client, log, wanted);
 
       const change = async (sent: Partial<LogSettings>) => ({
         before: current,
@@ -145,40 +136,6 @@ export const set = defineCommand({
     for (const note of notesOn(given, after)) say(`balsa: ${note}`);
   },
 });
-
-/** @throws Failure if the log has records and the user does not agree to lose them */
-async function confirmDeletions(
-  client: Client,
-  log: Log,
-  wanted: Partial<LogSettings>,
-): Promise<void> {
-  const partitions = await partitionsIn(client, log.name);
-  const isOne = partitions.length <= 1;
-
-  const deletions = new Set<string>();
-  let offsets = 0;
-  for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(exactName(name)))) {
-    // Each partition's settings are read, because an interrupted change may have left the
-    // partitions with different ones.
-    const current = await one.admin.settings();
-    const own = deletionsBy(current, { ...current, ...wanted });
-    if (own.length === 0) continue;
-
-    for (const records of own) deletions.add(records);
-    const { highWatermark, logStartOffset } = await one.offsets();
-    offsets += highWatermark - logStartOffset;
-  }
-
-  if (offsets === 0) return;
-  const where = isOne ? "" : ` in ${partitions.length} partitions`;
-  await confirm(
-    `The log ${topicOf(log.name)} has ${pluralize(offsets, "offset")}${where}. ` +
-      `With these settings, every node deletes for good${isOne ? "" : ", in each partition"}:\n` +
-      `${[...deletions].map((records) => `  - ${records}\n`).join("")}Change the settings?`,
-    "nothing was changed",
-    "--yes changes them without a question",
-  );
-}
 
 interface Row {
   readonly key: string;

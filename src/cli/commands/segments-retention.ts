@@ -1,4 +1,4 @@
-import type { Log, LogSettings } from "../../client/index.ts";
+import type { LogSettings } from "../../client/index.ts";
 import { type LogIndex, LogIndex as Index, type Offset } from "../../common/brand.ts";
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
 import {
@@ -22,6 +22,7 @@ import {
   isPath,
   type SegmentView,
 } from "../directories/segment-view.ts";
+import { firstYoung } from "../settings/first-young.ts";
 import { settingKey, valueText } from "../settings/settings-text.ts";
 import { say } from "../output/terminal.ts";
 
@@ -68,7 +69,7 @@ export const retention = defineCommand({
     };
 
     const youngFrom = dryRun
-      ? await withLog(inOnePartition(args), (log) => firstYoung(log, settings))
+      ? await withLog(inOnePartition(args), (log) => firstYoung(log, settings.retentionMs))
       : 0;
     const rows = dryRun
       ? expiredNow(withAges(segments, current), settings, youngFrom)
@@ -97,14 +98,6 @@ function rowOf(segment: SegmentView) {
   const { baseOffset, nextOffset, bytes, state, goesAt } = segment;
   const { reason = "-", explanation = "-" } = segment;
   return { baseOffset, nextOffset, bytes, state, reason, explanation, goesAt };
-}
-
-async function firstYoung(log: Log, { retentionMs }: LogSettings): Promise<number> {
-  if (typeof retentionMs !== "number" || retentionMs > Date.now() / 2) return 0;
-  // This tail yields no record. It only looks up the offset of the time.
-  const empty = log.tail({ from: { timestamp: Date.now() - retentionMs }, to: 0 });
-  await empty[Symbol.asyncIterator]().next();
-  return empty.position ?? 0;
 }
 
 /** Replaces each last timestamp with the time from which the node counts the segment's age. */

@@ -10,8 +10,14 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 
 type Limit = "retentionMs" | "retentionBytes" | "deleteRetentionMs" | "minCompactionLagMs";
 
+/** Records that a change of one setting lets the nodes delete. */
+export interface Deletion {
+  readonly setting: DeletingSetting;
+  readonly records: string;
+}
+
 /** Describes the records that the settings `after` would delete and the settings `before` keep. */
-export function deletionsBy(before: LogSettings, after: LogSettings): readonly string[] {
+export function deletionsBy(before: LogSettings, after: LogSettings): readonly Deletion[] {
   const lowered = (name: Limit, applies: typeof deletes, records: (limit: string) => string) => {
     const limitIn = (settings: LogSettings) =>
       (applies(settings) ? settings[name] : null) ?? Number.POSITIVE_INFINITY;
@@ -57,7 +63,9 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly s
     cleanupPolicy: false,
     maxCompactionLagMs: false,
   };
-  return Object.values(found).filter((records) => records !== false);
+  return Object.entries(found).flatMap(([setting, records]) =>
+    records === false ? [] : { setting: setting as DeletingSetting, records },
+  );
 }
 
 /** Returns notes on those of the `given` settings that do not do what a user may expect. */

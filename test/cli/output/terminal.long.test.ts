@@ -75,7 +75,7 @@ describe.runIf(process.platform === "linux")("on a terminal", () => {
     }
   });
 
-  it("`config set` asks before nodes may delete records, but does not ask a script", async () => {
+  it("`config set` asks before nodes may delete records, and refuses a script without --yes", async () => {
     await using node = await SingleNode.start();
     await node.balsa(["append", "-k", "account", "opened"]);
     const set = ["config", "set", "cleanup.policy=compact", "--endpoints", node.address];
@@ -84,7 +84,8 @@ describe.runIf(process.platform === "linux")("on a terminal", () => {
     expect(terminal.shown).toContain("all records of a key but the newest");
     terminal.press("\r");
     await terminal.shows("nothing was changed");
-    const { stdout } = await balsaProcess(set);
+    expect(await balsaProcess(set)).toMatchObject({ code: 3 });
+    const { stdout } = await balsaProcess([...set, "--yes"]);
     expect(stdout.toString()).toMatch(/cleanup.policy +compact +delete/);
   });
 });

@@ -54,7 +54,8 @@ describe("a change of settings", () => {
     [`${COMPACT} min.compaction.lag.ms=1h`, COMPACT, /all records of a key but the newest/],
     [COMPACT, `${COMPACT} delete.retention.ms=1s`, /^tombstones/],
   ])("deletes records if it goes from '%s' to '%s'", (before, after, records) => {
-    expect(deletionsBy(settings(before), settings(after)).join()).toMatch(records);
+    const deletions = deletionsBy(settings(before), settings(after));
+    expect(deletions.map((one) => one.records).join()).toMatch(records);
   });
 
   it.each([

@@ -143,7 +143,7 @@ const READING = [
   "producer delete import",
   "leader prefer --none",
   "segments trim --before-offset 1 --yes",
-  "config set cleanup.policy=compact",
+  "config set cleanup.policy=compact --yes",
   "kv put a one",
   "kv get a",
   "kv ls",

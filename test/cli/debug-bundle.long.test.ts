@@ -36,7 +36,7 @@ beforeAll(async () => {
   await succeeds("certs", "create", "n1", "--client", "admin");
   const rules = await succeeds("certs", "token", "ci", "--right", "read", "--right", "append");
   writeFileSync(place("access.yaml"), `# ${SECRET}\ntokens:\n${rules}`);
-  secrets.set("the token", readFileSync(place("ci.token"), "utf8").trim());
+  secrets.set("the token", readFileSync(place("certs/ci.token"), "utf8").trim());
   secrets.set("its hash", /sha256: (\w+)/.exec(rules)?.[1] ?? "");
   const [, key = ""] = readFileSync(place("certs/n1.key"), "utf8").split("\n");
   secrets.set("the key of the node", key);
@@ -54,7 +54,7 @@ beforeAll(async () => {
   writeFileSync(join(single.dataDirectory, "notes.txt"), SECRET);
   const env = {
     BALSA_TLS_CA: place("certs/ca.crt"),
-    BALSA_TOKEN_FILE: place("ci.token"),
+    BALSA_TOKEN_FILE: place("certs/ci.token"),
     [VARIABLE]: SECRET,
   };
   const words = ["append", "-k", SECRET, "-H", `a=${SECRET}`, SECRET];

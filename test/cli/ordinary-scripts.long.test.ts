@@ -85,7 +85,7 @@ describe("an operator's script", () => {
     for (const nodeId of ["n1", "n2", "n3"]) {
       appendFileSync(cluster.path(`cluster/${nodeId}.yaml`), "access.file: access.yaml\n");
     }
-    const caller = "--tls-ca certs/ca.crt --token-file deploy.token";
+    const caller = "--tls-ca certs/ca.crt --token-file certs/deploy.token";
     await run(cluster, UP, `wait --for healthy ${caller}`, `check --stop n2 ${caller}`);
   });
 

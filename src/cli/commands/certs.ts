@@ -205,7 +205,7 @@ export const token = defineCommand({
         "The rights are for this log, or for all that match, as in 'shop-*'; may be repeated",
     },
     days: { ...flags.days, describe: "How long it is valid" },
-    out: { read: parsePath, describe: "The file; default: certs/NAME.token" },
+    out: { read: parsePath, describe: "The file; default: certs/NAME.token, which git ignores" },
   },
   examples: [
     ["certs token ci --right append", "for a build that only appends"],
@@ -218,10 +218,12 @@ export const token = defineCommand({
       mkdirSync(flags.dir.default, { recursive: true, mode: 0o700 });
       await hideFromGit(flags.dir.default, ["*.token"]);
     }
+
     const { hashOfToken } = await import("../../service/access.ts");
     const made = randomBytes(32).toString("base64url");
     await replaceFile(out, `${made}\n`, 0o600);
     say(`${out}: the token of ${name}`);
+
     const kinds = right.length === 0 ? ["read"] : right;
     const rights =
       logs.length === 0 ? kinds : logs.flatMap((log) => kinds.map((kind) => `${kind}:${log}`));

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Makes the missing certificates for a number of pods and for the admin pod, in the folder
-# certs/NAMESPACE/NAME. Then it stores them in the cluster's two secrets, without ca.key.
+# Makes the missing certificates for a number of pods, the admin pod and Prometheus, in the folder
+# certs/NAMESPACE/NAME. Then it stores them in the cluster's three secrets, without ca.key.
 # usage: deploy/kubernetes/certs.sh PODS [OPTIONS OF KUBECTL, such as --context NAME]
 # STATEFULSET is the name of the cluster (default: balsa).
 set -eu
@@ -53,7 +53,9 @@ fi
 
 service=$name.$namespace.svc
 missing=
-[ -e "$folder/admin.crt" ] || missing=--client=admin
+for client in admin monitor; do
+  [ -e "$folder/$client.crt" ] || missing="$missing --client=$client"
+done
 for pod in $pods; do
   hosts=$pod.$service,$pod.$service.cluster.local,$service,$service.cluster.local
   [ -e "$folder/$pod.crt" ] || missing="$missing $pod=$hosts"
@@ -71,3 +73,4 @@ store() {
 }
 store "$name-certs" "$folder/$name-[0-9]*" "$@"
 store "$name-admin" "$folder/admin" "$@"
+store "$name-monitor" "$folder/monitor" "$@"

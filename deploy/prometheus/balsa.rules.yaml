@@ -27,7 +27,8 @@ groups:
           fix: >-
             Start it; if its disk is lost, start it with an empty one, and then run
             `balsa members replace NODE`;
-            if it was removed, take it out of the targets of Prometheus
+            if it was removed, take it out of the targets of Prometheus;
+            if the target shows 401 or 403, give Prometheus a certificate with the right inspect
 
       - record: balsa:leader
         expr: balsa_raft_is_leader{log=""} == 1

@@ -11,7 +11,10 @@ spec:
     - port: http
       scheme: https
       tlsConfig:
-        ca: { secret: { name: "{{ .Release.Name }}-certs", key: ca.crt } }
+        ca: { secret: { name: "{{ .Release.Name }}-monitor", key: ca.crt } }
+        # An access file must give the client "monitor" the right inspect.
+        cert: { secret: { name: "{{ .Release.Name }}-monitor", key: monitor.crt } }
+        keySecret: { name: "{{ .Release.Name }}-monitor", key: monitor.key }
         # Prometheus calls a pod's IP address, which no certificate has. All have this name.
         serverName: localhost
       relabelings:

@@ -48,7 +48,8 @@ export interface NodeOptions<Result, Snapshot extends Saved = Uint8Array> {
   readonly settings?: Readonly<Record<string, string>> | undefined;
   /**
    * The identity with which the node appends, which is required if the cluster uses TLS. Give the
-   * certificate or token of a client that has the rights `read` and `append`.
+   * certificate or token of a client that has the rights `read` and `append`. Without an access
+   * file, this certificate has all rights, if it has the same name on all nodes.
    */
   readonly client?: Pick<ClientOptions, "tls" | "token"> | undefined;
   /** The format in which the node logs to stdout. If omitted, it logs only warnings, to stderr. */
@@ -127,6 +128,7 @@ export async function createNode<Result>(
     logger: options.log === undefined ? quietLogger(nodeId) : openNodeLogger(nodeId, options.log),
     halt: onFatal,
     embedded,
+    ownClient: tls && (await clientNameIn(options.client?.tls)),
   });
   const { node, config, fileSystem } = running;
   const endpoint = config.node.clientAddresses.get(nodeId) ?? config.listenClient;
@@ -255,4 +257,13 @@ function checkSettingNames(settings: object): void {
       });
     }
   }
+}
+
+/** Returns the name in a client's certificate. `connect` reports files that cannot be used. */
+async function clientNameIn(files: ClientOptions["tls"]): Promise<string | undefined> {
+  const { accessOf } = await import("../wire/tls/identity.ts");
+  const { certificateName } = await import("../wire/tls/certificates.ts");
+  const access = await accessOf({ tls: files }).catch(() => undefined);
+  const found = certificateName(access?.tls?.certificate?.subjectAltName);
+  return found?.kind === "client" ? found.name : undefined;
 }

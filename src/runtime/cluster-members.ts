@@ -30,6 +30,8 @@ export class ClusterMembers {
   #isPresent = false;
   #peers: readonly NodeId[] = [];
   #nodes: ReadonlyMap<NodeId, Member> = new Map();
+  /** The nodes that a configuration has removed, and no later one has added again. */
+  readonly #removed = new Set<NodeId>();
   /** The members that each other member has listed in its handshake. */
   readonly #introduced = new Map<NodeId, readonly MemberAddress[]>();
   /** Alternative addresses of members. Each is used only while the log has the address `logged`. */
@@ -85,6 +87,14 @@ export class ClusterMembers {
     if (nodeId === this.#options.nodeId) return false;
     if (this.#cluster?.isMember(nodeId) === true) return true;
     return this.#peers.includes(nodeId) || this.#introducedAt(nodeId).length > 0;
+  }
+
+  /**
+   * Returns whether the default log has removed `nodeId`. {@link isMember} may still be true then,
+   * because a member that is down or lags has listed it.
+   */
+  wasRemoved(nodeId: NodeId): boolean {
+    return this.#cluster?.wasRemoved(nodeId) ?? this.#removed.has(nodeId);
   }
 
   /**
@@ -234,7 +244,10 @@ export class ClusterMembers {
     if (this.#membership.outgoing === undefined) {
       this.#latestChange = changeText(before, membership);
     }
+
+    for (const peer of this.#peers) this.#removed.add(peer);
     this.#follow(membership);
+    for (const peer of this.#peers) this.#removed.delete(peer);
     this.#notify();
   }
 

@@ -50,6 +50,8 @@ interface ProcessOptions {
   readonly halt: (error: FatalError) => void;
   /** The program's own state machine. Undefined if the process builds no state from the log. */
   readonly embedded?: EmbeddedState;
+  /** The name in the client certificate with which that program appends. */
+  readonly ownClient?: string | undefined;
   /** Set for the node of `open()`. It has no peers, and does not keep the process alive. */
   readonly guest?: {
     readonly hasClientPort: boolean;
@@ -72,7 +74,7 @@ interface RunningNode {
 /** The composition root: connects a node to the clock, files and network of the machine. */
 export async function runNode(
   { config: configured, notices, settings }: ResolvedConfig,
-  { embedded, guest, halt, limits: shares, logger }: ProcessOptions,
+  { embedded, guest, halt, limits: shares, logger, ownClient }: ProcessOptions,
 ): Promise<RunningNode> {
   for (const notice of notices.concat(await loopbackWarnings(configured))) logger.warn(notice);
   if (embedded !== undefined) embedded.warn = (aboutState) => logger.warn(aboutState);
@@ -82,6 +84,7 @@ export async function runNode(
   const limits = config.kafka === undefined ? shares : withKafkaPort(shares);
 
   const access = await NodeAccess.open(config, logger);
+  access.access.ownClient = ownClient;
   const scheduler = guest ? backgroundScheduler : systemScheduler;
   const peers = guest ? undefined : await peerTransport(config, limits, access);
   const encryption = config.encryption && (await readEncryptionKeys(config.encryption));

@@ -1,4 +1,5 @@
 import type { Scheduler } from "../common/ports.ts";
+import { inMicrotask } from "../common/promises.ts";
 import type { NodeConfig, ResolvedConfig } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
 import { addPortMetrics, type CountedPort } from "../runtime/observers/metrics/port-metrics.ts";
@@ -60,6 +61,8 @@ export async function openPorts(
   Object.assign(ports, listening && { client: listening.port }, peers && { peer: peers.port });
   const guarded = Object.values(ports);
   open.push(service, { close: access.watch(guarded, peers, node) });
+  // The tail of a removed member would get new records until the next periodic check.
+  node.onMembersChange(() => inMicrotask(() => guarded.forEach((port) => port.endRefused())));
   addPortMetrics(metrics, ports);
   service.log.context.readers.addMetrics(metrics);
   if (listening) logger.say(`serves clients at ${listening.address}`);

@@ -37,6 +37,14 @@ const LOGGED_ONCE = "ReadFile";
 /** The only client that has rights at a node without an access file. */
 const OWNER = "admin";
 
+/** The client that may read `/metrics`, and nothing else, at a node without an access file. */
+const MONITOR = "monitor";
+
+const DIAGNOSTICS = "/balsa.admin.v1.Admin/Diagnostics";
+
+/** Any node may make these calls, because this node's log may not name a new member yet. */
+const CALLS_OF_ANY_NODE: ReadonlySet<string> = new Set(["Status", "Members"]);
+
 /** Returns the call that a caller with this token, or with none, would make on the client port. */
 function callWithToken(path: string, connection: Connection, token?: string): GuardedCall {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
@@ -90,6 +98,8 @@ export class AccessControl implements PortGuard {
   rules: AccessRules | undefined;
   /** The node, which maps log ids to names. It is set when the node's port opens. */
   node: Pick<NodeApi, "logById" | "defaultLog"> | undefined;
+  /** The client as which this node's own program appends. Without rules, it has all rights. */
+  ownClient: string | undefined;
   readonly #options: AccessOptions;
   /** For each connection, the calls that are logged only once and have already been logged. */
   readonly #logged = new WeakMap<Connection, Set<string>>();
@@ -120,7 +130,15 @@ export class AccessControl implements PortGuard {
     return new LogError("PERMISSION_DENIED", message);
   }
 
-  rightsOf(call: GuardedCall): readonly Right[] {
+  /** Does what {@link refusal} does for `/metrics`, which has the same text as `Diagnostics`. */
+  refusalOfMetrics(caller: Omit<GuardedCall, "path">): LogError | undefined {
+    const call = { ...caller, path: DIAGNOSTICS };
+    const { identity } = this.#identify(call);
+    const isMonitor = this.rules === undefined && identity === `balsa:client:${MONITOR}`;
+    return isMonitor ? undefined : this.refusal(call);
+  }
+
+  rightsOf(call: Omit<GuardedCall, "path">): readonly Right[] {
     return this.#identify(call).rights;
   }
 
@@ -177,14 +195,11 @@ export class AccessControl implements PortGuard {
     this.#options.log({ identity, address: connection.remote, call: name, ...named, result });
   }
 
-  /**
-   * Any node may ask for the status and the members, because this node's log may not name it yet.
-   * A member may also forward a Kafka client's change of settings, whose rights it has checked.
-   */
+  /** A member may forward a Kafka client's change of settings, whose rights it has checked. */
   #isAllowedToNode(call: GuardedCall): boolean {
     const name = call.connection.caller?.name;
     if (name?.kind !== "node") return false;
-    if (REQUIRED_RIGHTS.get(call.path) === "any") return true;
+    if (CALLS_OF_ANY_NODE.has(nameOf(call))) return true;
     return nameOf(call) === "ChangeSettings" && this.#members()?.includes(name.name) === true;
   }
 
@@ -201,6 +216,13 @@ export class AccessControl implements PortGuard {
       nodeId !== this.node?.defaultLog.nodeId && this.#members()?.includes(nodeId) === false;
     if (isStranger) return { identity, rights: [], fault: `${nodeId} is not a member` };
     return { identity, rights: ["read:*"] };
+  }
+
+  #identifyClient(name: string): Identified {
+    const identity = `balsa:client:${name}`;
+    if (this.rules !== undefined) return { identity, rights: this.rules.clients.get(name) ?? [] };
+    if (name === OWNER || name === this.ownClient) return { identity, rights: ALL_RIGHTS };
+    return { identity, rights: [], fault: `without access.file, only "${OWNER}" has rights` };
   }
 
   #withName(logId: LogId): Pick<AdminAction, "log" | "logId"> {
@@ -229,7 +251,7 @@ export class AccessControl implements PortGuard {
     }
   }
 
-  #identify({ headers, connection }: GuardedCall): Identified {
+  #identify({ headers, connection }: Omit<GuardedCall, "path">): Identified {
     const { authorization } = headers;
     const { rules } = this;
     const { caller } = connection;
@@ -240,12 +262,7 @@ export class AccessControl implements PortGuard {
 
     const { name, fault } = caller ?? {};
     if (name?.kind === "node") return this.#identifyNode(name.name);
-    if (name !== undefined) {
-      const identity = `balsa:client:${name.name}`;
-      if (rules !== undefined) return { identity, rights: rules.clients.get(name.name) ?? [] };
-      if (name.name === OWNER) return { identity, rights: ALL_RIGHTS };
-      return { identity, rights: [], fault: `without access.file, only "${OWNER}" has rights` };
-    }
+    if (name !== undefined) return this.#identifyClient(name.name);
     return { identity: "anybody", rights: rules?.anonymous ?? [], ...(fault && { fault }) };
   }
 

@@ -67,10 +67,10 @@ export class TemporaryCluster implements AsyncDisposable {
     return new TemporaryCluster(directory, ports, program, nodes);
   }
 
-  /** Makes certificates for the nodes, which then use TLS, and for the client alice. */
+  /** Makes certificates for the nodes, which then use TLS, and for the client admin. */
   async secure(): Promise<void> {
     const nodes = this.#nodes;
-    const { code, stderr } = await this.balsa(["certs", "create", ...nodes, "--client", "alice"]);
+    const { code, stderr } = await this.balsa(["certs", "create", ...nodes, "--client", "admin"]);
     if (code !== 0) throw new Error(stderr);
     for (const id of nodes) {
       const files = `cert: certs/${id}.crt, key: certs/${id}.key, ca: certs/ca.crt`;

@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { copyFileSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
 import { createConnection, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -97,6 +98,16 @@ async function untilFlooded(nodeId: string): Promise<void> {
   });
 }
 
+/** Asks the HTTP port of n1, with the certificate of `name` or with none. */
+function getAs(name: string | undefined, path: string, headers = {}): Promise<IncomingMessage> {
+  const files = filesOf(certificates, name ?? "");
+  const identity = name && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
+  const options = { ca: readFileSync(files.ca), headers, agent: false, ...identity };
+  return new Promise((resolve, reject) => {
+    get(`https://${cluster.node("n1").http}${path}`, options, resolve).on("error", reject);
+  });
+}
+
 function connectAs(tls: TlsFiles) {
   return connect({ endpoints: cluster.endpoints, tls, retry: LONG_RETRY });
 }
@@ -174,6 +185,46 @@ describe("a cluster with TLS whose files change", () => {
     const { serialNumber } = new X509Certificate(readFileSync(filesOf(certificates, "admin").cert));
     writeFileSync(accessFile, `${ACCESS}revoked: ["${serialNumber}"]`);
     await expect(ofAdmin.next()).rejects.toThrow("its certificate was revoked");
+  });
+});
+
+describe("a cluster with TLS and without an access file", () => {
+  afterEach(async () => cluster.remove());
+
+  it("serves admin, shows monitor the metrics, and refuses a removed member", async () => {
+    await startCluster(3, { "access.file": undefined });
+    await runBalsa("certs", "create", "--client", "monitor", "--dir", certificates);
+    await using admin = await connectAs(filesOf(certificates, "admin"));
+    await admin.producer().append({ value: "before" });
+    const statusOf = async (path: string, name?: string) =>
+      (await getAs(name, path)).resume().statusCode;
+
+    const callers = ["admin", "monitor", "reader", undefined];
+    const statusesOf = (path: string) => Promise.all(callers.map((one) => statusOf(path, one)));
+    expect(await statusesOf("/records")).toEqual([200, 403, 403, 401]);
+    expect(await statusesOf("/metrics")).toEqual([200, 200, 403, 401]);
+    expect(await statusesOf("/livez")).toEqual([200, 200, 200, 200]);
+
+    const tls = filesOf(certificates, "n3");
+    await using ofNode = await connect({ endpoints: cluster.node("n1").client, tls });
+    const tail = ofNode.tail({ from: "start", codec: codecs.text })[Symbol.asyncIterator]();
+    expect((await tail.next()).value).toMatchObject({ value: "before" });
+    const next = tail.next().catch((error: unknown) => error);
+    let events = "";
+    const stream = await getAs("n3", "/records?from=0", { accept: "text/event-stream" });
+    stream.on("data", (chunk) => (events += String(chunk))).on("error", () => undefined);
+    await eventually("the stream has begun", () => events.includes("before"));
+
+    await cluster.kill("n3");
+    await balsaAt(cluster, "members", "remove", "n3");
+    await admin.producer().append({ value: "after" });
+
+    expect(await next).toMatchObject({ code: "PERMISSION_DENIED" });
+    await eventually("the stream ends", () => stream.destroyed);
+    expect(events).not.toContain("after");
+    expect([await statusOf("/records", "n3"), await statusOf("/metrics", "n3")]).toEqual([
+      403, 403,
+    ]);
   });
 });
 

@@ -104,7 +104,11 @@ describe("A node inside a program", () => {
     await expect(createNode({ settings, stateMachine: new Sum() })).rejects.toThrow("TLS");
     await using node = await createNode({ settings, client: { tls }, stateMachine: new Sum() });
     expect(await node.append({ value: "7" })).toBe(7);
+    await node.snapshot();
     await expect(connect(node.endpoint)).rejects.toMatchObject({ code: "UNAVAILABLE" });
+
+    const other = connect(node.endpoint, { tls: await authority.files("balsa:client:billing") });
+    await expect(other).rejects.toThrow('only "admin" has rights');
   });
 
   it("reports an error of the state machine with the offset of the record", async () => {

@@ -232,7 +232,7 @@ describe("open()", () => {
 
     await using other = await connect({
       endpoints,
-      tls: await authority.files("balsa:client:app"),
+      tls: await authority.files("balsa:client:admin"),
     });
     expect(await valuesOf(other)).toEqual(["a"]);
   });

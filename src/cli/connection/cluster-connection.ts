@@ -30,7 +30,7 @@ type Nodes = readonly WireNodeStatus[];
 export class ClusterConnection {
   /** The ids of logs by name. A command resolves a name once, so all its calls mean one log. */
   readonly logIds = new Map<string, LogId>();
-  readonly #args: IdentityArguments;
+  #args: IdentityArguments;
   readonly #tokenFiles: TokenFiles;
   #access: Promise<Access> | undefined;
   #shared: NodeConnections | undefined;
@@ -68,6 +68,13 @@ export class ClusterConnection {
    */
   get clusterId(): string | undefined {
     return this.#clusterId;
+  }
+
+  /** Makes later calls with these credentials. */
+  identifyAs(args: IdentityArguments): void {
+    if (args === this.#args) return;
+    this.#args = args;
+    this.#access = undefined;
   }
 
   /** Returns the credentials for a client. Flags take precedence over environment variables. */

@@ -103,12 +103,14 @@ export function clientOf([first]: LocalCluster["processes"]): NodeProcess["tls"]
 }
 
 /**
- * Returns the path, without its extension, of the first client certificate in a `balsa certs`
- * directory.
+ * Returns the path, without its extension, of a client certificate in a `balsa certs` directory.
+ * It prefers `admin`, because no other has rights without an access file.
  */
 function clientIn(directory: string): string | undefined {
   const names = withoutIgnored(readdirSync(directory)).filter((name) => name.endsWith(".crt"));
-  const paths = names.toSorted().map((name) => join(directory, name.slice(0, -4)));
+  const paths = ["admin.crt", ...names.toSorted()].map((name) =>
+    join(directory, name.slice(0, -4)),
+  );
   return paths.find((path) => {
     if (!existsSync(`${path}.key`)) return false;
     try {

@@ -361,6 +361,10 @@ export class Supervisor {
 
   /** Writes the cluster file. Resolves after the first attempt; a failed one is repeated later. */
   #publish(): Promise<void> {
+    // A node that is down may have been removed, and the others then refuse its certificate.
+    const tls = this.#nodes.find(({ isUp }) => isUp)?.spec.tls;
+    if (tls !== undefined) this.#connection.identifyAs(tls);
+
     this.#published = this.#published.then(() => this.#writeFile());
     return this.#published;
   }

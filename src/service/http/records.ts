@@ -31,6 +31,7 @@ import type { AccessControl } from "../access.ts";
 import type { ServiceContext } from "../context.ts";
 import { bodyDecoder } from "./body.ts";
 import type { Capacity, Place } from "./capacity.ts";
+import { challengeOf, IDENTITY_HINT } from "./challenge.ts";
 import { leaderRoutes } from "./leader-routes.ts";
 import {
   ALLOW,
@@ -138,7 +139,7 @@ const INTERRUPTED = 520;
 
 /** The default hints for errors that carry none. */
 const HINTS: Partial<Readonly<Record<ErrorCode, string>>> = {
-  PERMISSION_DENIED: "-H 'Authorization: Bearer TOKEN', or --cert and --key, say who you are",
+  PERMISSION_DENIED: IDENTITY_HINT,
   NOT_LEADER: "`balsa status` shows the leader: send it there",
   NO_QUORUM: "a majority of the nodes must be up: `balsa status`",
 };
@@ -300,7 +301,10 @@ export class HttpRecords {
       log: checkLogName(log),
     };
     const refusal = access?.refusal(call, log);
-    if (refusal !== undefined) throw this.#withChallenge(refusal, call);
+    if (refusal !== undefined) {
+      const challenge = challengeOf(access, call);
+      throw challenge === undefined ? refusal : new HttpError(401, refusal, challenge);
+    }
 
     const place = capacity.take(kindOf(request));
     this.#open.set(exchange, call);
@@ -313,17 +317,6 @@ export class HttpRecords {
     connection.socket.setKeepAlive(true, HEARTBEAT_MS);
     persistent.keep();
     return { call, place };
-  }
-
-  /** A caller without a valid token or certificate gets 401, which tells it to identify itself. */
-  #withChallenge(refusal: LogError, call: HttpCall): LogError {
-    const hasToken = call.headers.authorization !== undefined;
-    const isKnown = hasToken
-      ? this.#options.access?.rightsOf(call).length !== 0
-      : call.connection.caller?.name !== undefined;
-    if (isKnown) return refusal;
-    const challenge = `Bearer realm="balsa"${hasToken ? ', error="invalid_token"' : ""}`;
-    return new HttpError(401, refusal, { "www-authenticate": challenge });
   }
 
   /**

@@ -13,6 +13,7 @@ import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import { TlsServer } from "../../wire/tls/tls-server.ts";
 import { Capacity } from "./capacity.ts";
 import { advertiseCertifiedAddress } from "./certified-address.ts";
+import { challengeOf, IDENTITY_HINT } from "./challenge.ts";
 import { closeAfter, KEEP_ALIVE_MS, PersistentConnection } from "./persistence.ts";
 import { HttpRecords, type LogHandlers } from "./records.ts";
 import { logOfUrl } from "./url.ts";
@@ -23,7 +24,7 @@ interface HttpOptions {
   readonly limits?: ConnectionLimits;
   /** If omitted, the system scheduler is used. */
   readonly scheduler?: Scheduler;
-  /** If set, the port serves HTTPS. Clients need no certificate. */
+  /** If set, the port serves HTTPS. The probes need no certificate. */
   readonly tls?: TlsCredentials | undefined;
 }
 
@@ -77,6 +78,14 @@ export async function startHttp(
     takeTurn: () => arrivals.settled(),
   });
 
+  const refusalOf = ({ headers }: IncomingMessage, { connection }: PersistentConnection) => {
+    const refusal = log.access?.refusalOfMetrics({ headers, connection });
+    if (refusal === undefined) return undefined;
+    const challenge = challengeOf(log.access, { headers, connection });
+    const status = challenge === undefined ? 403 : 401;
+    return { ...text(status, `${refusal.message}; ${IDENTITY_HINT}`), headers: challenge };
+  };
+
   const serve = (request: IncomingMessage, response: ServerResponse) => {
     // An error in one response must end only that response.
     response.on("error", () => response.destroy());
@@ -86,7 +95,9 @@ export async function startHttp(
 
     connection.inTurn(request, response, () => {
       if (name !== undefined) return void records.serve(request, response, connection, name);
-      void pageOf(node, request).then((page) => send(request, response, page));
+      void pageOf(node, request, refusalOf(request, connection)).then((page) =>
+        send(request, response, page),
+      );
     });
   };
 
@@ -181,6 +192,7 @@ function send({ method }: IncomingMessage, response: ServerResponse, page: Page)
     "content-type": contentType,
     "content-length": pieces.reduce((sum, { length }) => sum + length, 0),
     "cache-control": "no-store",
+    ...page.headers,
     ...(namesMethods && { allow: PAGE_METHODS.join(", ") }),
     ...(status === 503 && { "retry-after": "1" }),
   });
@@ -188,8 +200,15 @@ function send({ method }: IncomingMessage, response: ServerResponse, page: Page)
   response.end();
 }
 
-/** Builds the requested page. It never throws: a failure becomes a page with status 500. */
-async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage): Promise<Page> {
+/**
+ * Builds the requested page. It never throws: a failure becomes a page with status 500.
+ * @param refusal the answer to a caller who may not learn the names of logs and groups
+ */
+async function pageOf(
+  node: NodeApi,
+  { method = "", url = "/" }: IncomingMessage,
+  refusal: Page | undefined,
+): Promise<Page> {
   const [path = "/"] = url.split("?", 1);
   const page = PAGES.get(method === "OPTIONS" && path === "*" ? "/" : path);
   if (page === undefined) return text(404, `no such page; there are ${paths()}`);
@@ -198,7 +217,7 @@ async function pageOf(node: NodeApi, { method = "", url = "/" }: IncomingMessage
   }
 
   try {
-    return await page(node);
+    return await page(node, refusal);
   } catch (thrown) {
     node.defaultLog.unexpected(thrown);
     return text(500, `cannot make this page: ${visibleError(thrown).message}`);
@@ -209,6 +228,7 @@ interface Page {
   readonly status: number;
   readonly contentType: string;
   readonly body: string | readonly Buffer[];
+  readonly headers?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The paths at which GET reads records and POST appends them. */
@@ -217,7 +237,7 @@ const RECORDS = ["/records", "/logs/NAME/records"];
 /** OPTIONS gets the status of the page, because some load balancers probe with it. */
 const PAGE_METHODS = ["GET", "HEAD", "OPTIONS"];
 
-type MakePage = (node: NodeApi) => Page | Promise<Page>;
+type MakePage = (node: NodeApi, refusal: Page | undefined) => Page | Promise<Page>;
 
 /** The pages by path. */
 const PAGES: ReadonlyMap<string, MakePage> = new Map<string, MakePage>([
@@ -235,7 +255,8 @@ function index(node: NodeApi): Page {
   return text(200, `balsa node ${node.nodeId}: ${paths()}`);
 }
 
-async function metrics(node: NodeApi): Promise<Page> {
+async function metrics(node: NodeApi, refusal: Page | undefined): Promise<Page> {
+  if (refusal !== undefined) return refusal;
   return { status: 200, contentType: METRICS_CONTENT_TYPE, body: await scrape(node) };
 }
 
@@ -247,9 +268,14 @@ function live(): Page {
 }
 
 /** The readiness probe. It reports whether the cluster can rely on this node in every log. */
-function ready(node: NodeApi): Page {
+function ready(node: NodeApi, refusal: Page | undefined): Page {
   const reason = node.whyNotReady();
-  return reason === undefined ? text(200, "ok") : text(503, reason);
+  if (reason === undefined) return text(200, "ok");
+  // The reason may name a log.
+  return text(
+    503,
+    refusal === undefined ? reason : "not ready; the right inspect shows the reason",
+  );
 }
 
 function text(status: number, line: string): Page {

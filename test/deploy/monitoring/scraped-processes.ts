@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, vi } from "vitest";
 import { ProcessCluster } from "../../../src/chaos/process-cluster.ts";
+import type { IdentityFiles } from "../../../src/chaos/process-config.ts";
 import { balsa } from "../../cli/run-balsa.ts";
 import { TestAuthority } from "../../support/certificates.ts";
 import type { Scrape } from "./promtool.ts";
@@ -21,6 +22,7 @@ export async function scrapeProcesses(): Promise<{ well: Scrape; faulty: Scrape 
   using further = await TestAuthority.create();
   for (const nodeId of ["n1", "n2"]) await authority.files(`balsa:node:${nodeId}`);
   const { ca, cert, key } = await authority.files("balsa:client:admin");
+  const monitor = await authority.files("balsa:client:monitor");
   await using cluster = await ProcessCluster.start({
     size: 2,
     http: true,
@@ -39,7 +41,7 @@ export async function scrapeProcesses(): Promise<{ well: Scrape; faulty: Scrape 
     key,
   ];
   await vi.waitFor(async () => expect(await balsa(check)).toMatchObject({ code: 0 }), PATIENT);
-  const well = await vi.waitFor(() => scrape(cluster, ca), PATIENT);
+  const well = await vi.waitFor(() => scrape(cluster, monitor), PATIENT);
 
   await cluster.kill("n2");
   const validity = { from: new Date(Date.now() - 90 * DAY_MS), to: new Date(Date.now() + DAY_MS) };
@@ -50,15 +52,16 @@ export async function scrapeProcesses(): Promise<{ well: Scrape; faulty: Scrape 
   writeFileSync(configPath, readFileSync(configPath, "utf8").replace(ca, both));
   await cluster.restart("n2");
 
-  return { well, faulty: await vi.waitFor(() => scrape(cluster, ca), PATIENT) };
+  return { well, faulty: await vi.waitFor(() => scrape(cluster, monitor), PATIENT) };
 }
 
 /** Rejects while the nodes still start, or suffer from other tests on this machine. */
-async function scrape({ nodes }: ProcessCluster, ca: string): Promise<Scrape> {
+async function scrape({ nodes }: ProcessCluster, files: IdentityFiles): Promise<Scrape> {
+  const [ca, cert, key] = [files.ca, files.cert, files.key].map((path) => readFileSync(path));
   const pages = new Map<string, string>();
   for (const { http, nodeId } of nodes) {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      get(`https://${http}/metrics`, { ca: readFileSync(ca) }, resolve).on("error", reject);
+      get(`https://${http}/metrics`, { ca, cert, key }, resolve).on("error", reject);
     });
     pages.set(nodeId, await text(response));
   }

@@ -1,8 +1,11 @@
 import { readFileSync } from "node:fs";
 import { get } from "node:https";
 import { connect, type Socket } from "node:net";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { FatalError } from "../../../src/common/errors.ts";
+import { systemClock } from "../../../src/common/system-ports.ts";
+import { parseAccess } from "../../../src/runtime/config/access-file.ts";
+import { AccessControl } from "../../../src/service/access.ts";
 import { type HttpService, startHttp } from "../../../src/service/http/server.ts";
 import type { LogHandlers } from "../../../src/service/http/records.ts";
 import { TestAuthority } from "../../support/certificates.ts";
@@ -153,7 +156,28 @@ describe("the HTTP pages", () => {
     expect((await served.get("/livez")).status).toBe(200);
   });
 
-  it("use TLS if the node has a certificate, and need none from the caller", async () => {
+  it("give a caller without the right inspect only the verdict of the probes", async () => {
+    const node = new FakeNode("n1");
+    node.healthy = false;
+    const rules = parseAccess("access.yaml", "anonymous: [append, inspect:orders]");
+    const access = new AccessControl(rules, { clock: systemClock, log: () => undefined });
+    const http = await startHttp({ ...handlersOf(node), access }, FREE);
+    onTestFinished(() => http.close());
+    const ask = (path: string) => fetch(`http://${http.address}${path}`);
+
+    const [metrics, ready, live] = [
+      await ask("/metrics"),
+      await ask("/readyz"),
+      await ask("/livez"),
+    ];
+
+    expect([metrics.status, ready.status, live.status]).toEqual([401, 503, 200]);
+    expect(metrics.headers.get("www-authenticate")).toBe('Bearer realm="balsa"');
+    expect(await metrics.text()).toContain("the right read or inspect");
+    expect(await ready.text()).not.toContain(node.whyNotReady());
+  });
+
+  it("use TLS if the node has a certificate", async () => {
     using authority = await TestAuthority.create();
     const tls = await authority.load("balsa:node:n1");
     const http = await startHttp(handlersOf(new FakeNode("n1")), FREE, { tls });

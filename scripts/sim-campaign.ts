@@ -24,7 +24,7 @@ interface Setting {
 }
 
 const SETTINGS: readonly Setting[] = [
-  { name: "three nodes, default faults", share: 0.6, flags: [] },
+  { name: "three nodes, default faults", share: 0.58, flags: [] },
   { name: "five nodes, default faults", share: 0.02, flags: ["--nodes", "5"] },
   { name: "members change", share: 0.04, flags: ["--faults", "members"] },
   { name: "network only", share: 0.04, flags: ["--faults", "network"] },
@@ -32,6 +32,7 @@ const SETTINGS: readonly Setting[] = [
   { name: "corruption too", share: 0.1, flags: ["--faults", "all"] },
   { name: "corruption in outages", share: 0.02, flags: ["--faults", "outages"] },
   { name: "restored disks", share: 0.02, flags: ["--faults", "restores"] },
+  { name: "a majority set back", share: 0.02, flags: ["--faults", "copies"] },
   { name: "forked histories", share: 0.02, flags: ["--faults", "forks"] },
   { name: "all features", share: 0.04, flags: ["--faults", "everything"] },
   { name: "short segments", share: 0.01, flags: ["--faults", "segments"] },

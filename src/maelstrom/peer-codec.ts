@@ -54,6 +54,7 @@ const flag = z.boolean();
 const whole = z.int().min(0);
 const term = whole.transform(Term);
 const index = whole.transform(LogIndex);
+const entryId = z.object({ index, term });
 export const base64 = text.transform((bytes): Uint8Array => Buffer.from(bytes, "base64"));
 
 type RaftFields = {
@@ -142,7 +143,7 @@ export function identityFromJson(nodeId: NodeId, body: unknown): PeerIdentity {
 }
 
 const handshake = schemaOf<
-  Omit<Handshake, "catalogue" | "committed" | "identity" | "topicRefusal" | "wantedTopic">
+  Omit<Handshake, "catalogue" | "identity" | "topicRefusal" | "wantedTopic">
 >({
   voters: z.array(z.object({ nodeId: text, diskId: text })),
   formed: flag,
@@ -155,6 +156,8 @@ const handshake = schemaOf<
   compared: flag.optional(),
   members: z.array(z.object({ nodeId: text, peerAddress: text })).optional(),
   committedConfiguration: whole.optional(),
+  ends: z.object({ last: entryId, committed: entryId }).optional(),
+  isStarting: flag.optional(),
   standing: z.enum(["stranger", "unreached", "member", "removed"]).optional(),
   clientAddress: text.optional(),
   isMember: flag.optional(),
@@ -192,12 +195,10 @@ export const pieceAnswer: z.ZodType<{ has: false } | ({ has: true } & FilePiece)
     z.object({ has: z.literal(true), totalBytes: whole, bytes: base64 }),
   ]);
 
-const last = z.object({ index, term });
-
 export const snapshotRequest: z.ZodType<SnapshotRequest> = z.discriminatedUnion("kind", [
   z.object({
     kind: z.literal("offer"),
-    offer: z.object({ term, leaderId: text, last, totalBytes: whole, hash: text }),
+    offer: z.object({ term, leaderId: text, last: entryId, totalBytes: whole, hash: text }),
   }),
   z.object({ kind: z.literal("chunk"), position: whole, bytes: base64, crc32: whole }),
 ]);

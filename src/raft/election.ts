@@ -3,7 +3,7 @@ import { type LogIndex, type NodeId, Term } from "../common/brand.ts";
 import { ZERO_INDEX } from "./log.ts";
 import type { RequestVote, RequestVoteResult } from "./messages.ts";
 import { beginTerm } from "./repair.ts";
-import { type Candidate, isUpToDate, whyNoVote } from "./rules/vote.ts";
+import { type Candidate, isUpToDate, type LastEntry, whyNoVote } from "./rules/vote.ts";
 import { hasQuorum, otherVoters, type RaftState } from "./state.ts";
 import {
   becomeCandidate,
@@ -14,7 +14,6 @@ import {
   observeTerm,
   randomElectionDeadlineMs,
 } from "./transitions.ts";
-import type { EntryId } from "./types.ts";
 
 /**
  * A node that grants a pre-vote does not campaign for this time. Otherwise two followers that lose
@@ -133,7 +132,7 @@ export function checkVotes(state: RaftState): void {
   const { role } = state;
   if (role.role !== "preCandidate" && role.role !== "candidate") return;
   if (!hasQuorum(state, (voter) => role.votes.has(voter))) return;
-  if (!isUpToDate(state.log.last, state.committedElsewhere)) return;
+  if (whyBelowFloor(state, state.log.last) !== undefined) return;
   if (role.role === "preCandidate") startElection(state);
   else lead(state);
 }
@@ -164,7 +163,10 @@ function refusesVote(state: RaftState, request: RequestVote): string | undefined
   if (refusal !== undefined) return refusal;
   observeTerm(state, request.term);
   const { currentTerm, votedFor } = state.hardState;
-  const reason = whyNoVote({ currentTerm, votedFor, last: leastLog(state) }, candidateOf(request));
+  const candidate = candidateOf(request);
+  const reason =
+    whyNoVote({ currentTerm, votedFor, last: state.log.last }, candidate) ??
+    whyBelowFloor(state, candidate.last);
   if (reason !== undefined) return reason;
   if (state.role.role !== "follower") becomeFollower(state, currentTerm, undefined);
   return undefined;
@@ -174,16 +176,15 @@ function refusesPreVote(state: RaftState, request: RequestVote): string | undefi
   const refusal = refusesAnyone(state, request);
   if (refusal !== undefined) return refusal;
   if (request.term <= state.hardState.currentTerm) return "term is not newer";
-  if (!isUpToDate(candidateOf(request).last, leastLog(state))) return "log is behind";
-  return outranks(state, request) ? "outranked" : undefined;
+  const { last } = candidateOf(request);
+  if (!isUpToDate(last, state.log.last)) return "log is behind";
+  return whyBelowFloor(state, last) ?? (outranks(state, request) ? "outranked" : undefined);
 }
 
-/**
- * Returns the entry up to which a candidate's log must reach. A candidate that lacks a committed
- * entry can win only by the votes of disks that were set back, so refusing it delays no election.
- */
-function leastLog({ committedElsewhere, log }: RaftState): EntryId {
-  return isUpToDate(log.last, committedElsewhere) ? log.last : committedElsewhere;
+/** Returns why the vote floor rules out a candidate with this log, which may be this node. */
+function whyBelowFloor({ voteFloor }: RaftState, last: LastEntry): string | undefined {
+  if (voteFloor === "unknown") return "a voter is starting";
+  return voteFloor === undefined || isUpToDate(last, voteFloor) ? undefined : "a member has more";
 }
 
 /** Returns a reason to refuse the candidate that does not depend on its term or its log. */

@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { ReceivedMessage } from "./messages.ts";
-import type { EntryId, HardState, LogTerms, Membership } from "./types.ts";
+import type { EntryId, HardState, LogTerms, Membership, VoteFloor } from "./types.ts";
 
 /** A proposed entry. The core sees only the size of its frame, never the payload. */
 export interface Proposal {
@@ -168,8 +168,8 @@ type DistrustEvent =
    * runtime also reports this for the node itself, whenever a configuration names it.
    */
   | { readonly type: "peerAdmitted"; readonly peer: NodeId; readonly admitted: boolean }
-  /** A member, asked at its address, knows that this entry is committed. */
-  | { readonly type: "commitHeard"; readonly entry: EntryId }
+  /** What this node knows of the other members' logs has changed. Undefined lifts the floor. */
+  | { readonly type: "voteFloorChanged"; readonly floor: VoteFloor | undefined }
   /** This node's disk has lost something that the node had acknowledged: it no longer votes. */
   | { readonly type: "votingRevoked" }
   /** Corruption was found, repaired or truncated: `first` is now the lowest corrupt entry. */

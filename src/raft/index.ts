@@ -13,5 +13,6 @@ export { changeTo } from "./membership.ts";
 export type * from "./messages.ts";
 export type { PeerProgressStatus } from "./progress.ts";
 export { Raft } from "./raft.ts";
+export { isUpToDate } from "./rules/vote.ts";
 export type { RaftStatus } from "./status.ts";
 export type * from "./types.ts";

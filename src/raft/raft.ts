@@ -37,7 +37,6 @@ import { finishChange, followConfiguration } from "./reconfiguration.ts";
 import { faultyChanged, isProvenUncommitted, recordMissing } from "./repair.ts";
 import { firstProbe, isStorageFull, recordSent, sendHeartbeats } from "./replication.ts";
 import { heardAtRest, leaderRests, restIfIdle, wake, wakeLeader } from "./rest.ts";
-import { isUpToDate } from "./rules/vote.ts";
 import {
   awaitsVotes,
   backOffAfterVote,
@@ -73,7 +72,13 @@ import {
   observeTerm,
   randomElectionDeadlineMs,
 } from "./transitions.ts";
-import { assertConfig, type EntryId, type HardState, type RaftConfig } from "./types.ts";
+import {
+  assertConfig,
+  type EntryId,
+  type HardState,
+  type LogEnds,
+  type RaftConfig,
+} from "./types.ts";
 
 /** The consensus core: pure and deterministic. Only `step` changes it. */
 export class Raft {
@@ -121,11 +126,11 @@ export class Raft {
     return statusOf(this.#state);
   }
 
-  /** The newest entry of this log that is known to be committed. */
-  get committed(): EntryId | undefined {
+  get ends(): LogEnds {
+    const { log } = this.#state;
     const index = knownCommit(this.#state);
-    const term = this.#state.log.termAt(index);
-    return term === undefined ? undefined : { index, term };
+    const term = log.termAt(index);
+    return { last: log.last, committed: term === undefined ? log.prev : { index, term } };
   }
 
   /** Whether a write has made no progress for longer than `limitMs`. */
@@ -186,8 +191,8 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "termConfirmed":
       state.confirmedTerm = Term(Math.max(state.confirmedTerm, event.term));
       return;
-    case "commitHeard":
-      if (isUpToDate(event.entry, state.committedElsewhere)) state.committedElsewhere = event.entry;
+    case "voteFloorChanged":
+      state.voteFloor = event.floor;
       return;
     case "sent":
       return recordSent(state, event);
@@ -279,7 +284,7 @@ function initialState(config: RaftConfig, random: Random, onDisk: OnDisk): RaftS
     commitIndex,
     appliedIndex: commitIndex,
     committedAtStart: larger(commitIndex, known),
-    committedElsewhere: log.prev,
+    voteFloor: undefined,
     installing: undefined,
     voteBackoffMs: VOTE_BACKOFF.firstMs,
     armedMs: undefined,

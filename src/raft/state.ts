@@ -7,7 +7,14 @@ import type { DiskMonitor, Outbox } from "./outbox.ts";
 import type { Progress } from "./progress.ts";
 import { hasMajority } from "../common/membership.ts";
 import { isVoterOf } from "./membership.ts";
-import type { Configuration, EntryId, HardState, Membership, RaftConfig } from "./types.ts";
+import type {
+  Configuration,
+  EntryId,
+  HardState,
+  Membership,
+  RaftConfig,
+  VoteFloor,
+} from "./types.ts";
 
 /** Another member: a voter or a learner. */
 export interface Peer {
@@ -156,8 +163,7 @@ export interface RaftState {
   appliedIndex: LogIndex;
   /** An index that was known to be committed at the start. A leader brings commitIndex up to it. */
   readonly committedAtStart: LogIndex;
-  /** The newest entry that another member has called committed. */
-  committedElsewhere: EntryId;
+  voteFloor: VoteFloor | undefined;
   /** The snapshot that is replacing the log, or its prefix. Meanwhile no entries are accepted. */
   installing: Installing | undefined;
   /** The longest time for the next election in which this node votes (`slow-disks.ts`). */

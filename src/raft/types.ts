@@ -91,3 +91,16 @@ export function assertConfig(config: RaftConfig): void {
   assert(config.maxInflightMessages > 0, "the inflight window has room for a message");
   assert(config.maxInflightBytes > 0, "the inflight window has room for an entry");
 }
+
+/** How far a log reaches. */
+export interface LogEnds {
+  readonly last: EntryId;
+  /** The newest entry that is known to be committed. */
+  readonly committed: EntryId;
+}
+
+/**
+ * An entry of another member's log. This node votes only for a candidate whose log is at least as
+ * up-to-date, even if its own is not. While the floor is unknown, it votes for no one.
+ */
+export type VoteFloor = EntryId | "unknown";

@@ -17,6 +17,7 @@ import type { BudgetOptions, NodeBudgets } from "./budgets/budgets.ts";
 import type { ClusterMembers } from "./cluster-members.ts";
 import type { NodeMetrics } from "./observers/metrics/metrics.ts";
 import type { RuntimeMetrics } from "./observers/metrics/runtime-metrics.ts";
+import type { PeerStarts } from "./peers/peer-starts.ts";
 import type { SlowLinkDetector } from "./guards/slow-link-detector.ts";
 import type { Problem } from "./observers/problems.ts";
 import type { EmbeddedState } from "./replica/features/state-machine/embedded-state.ts";
@@ -210,6 +211,7 @@ export interface StoreOwnership {
 
 interface DefaultLog {
   readonly link: SlowLinkDetector;
+  readonly starts: PeerStarts;
   readonly members: ClusterMembers;
   /**
    * The boot id that connections present for all logs. A log with its own id would look like a new

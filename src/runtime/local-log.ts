@@ -24,7 +24,7 @@ import { lostVoteAdvice } from "./observers/lost-vote.ts";
 import type { MessageRecorder } from "./observers/message-recorder.ts";
 import type { LogApi, NodeStatus } from "./node-api.ts";
 import { PeerValidation, type ValidationEvents } from "./peers/peer-validation.ts";
-import { addProblemGauge, type Problem } from "./observers/problems.ts";
+import { addProblemGauge, type Problem, problemsOf } from "./observers/problems.ts";
 import { addClosedGauge, addReplicaGauges, addStatusGauges } from "./replica/observers/gauges.ts";
 import { addQueueGauges } from "./replica/features/queues/queue-gauges.ts";
 import type { LogStatus } from "./replica/replica-api.ts";
@@ -42,6 +42,8 @@ export interface LogHost {
    * Returns true while the disk is getting a new id. Nothing may be sent until that id is durable.
    */
   isSilent(): boolean;
+  /** Returns true until the node has recovered all logs that were on its disk. */
+  isStarting(): boolean;
   /** Returns why the node as a whole does not take part in the cluster, although it is running. */
   whyNotParticipating(): string | undefined;
   /** Gives the disk a new id, and resolves when the id is durable. */
@@ -127,6 +129,7 @@ export class LocalLog implements LogApi {
     this.problems = () => [
       ...(parts.problems?.() ?? []),
       ...(this.#replica?.reports.problems() ?? []),
+      ...problemsOf({ voteWithheld: this.validation.firstElection.problem }),
       ...this.#unexpectedErrors.problems(),
     ];
 
@@ -146,8 +149,8 @@ export class LocalLog implements LogApi {
       unreached: (peer) => parts.unreached?.(peer),
       catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
       committedConfiguration: () => this.#replica?.state.configuration?.index,
-      committed: () => this.#replica?.core.committed,
-      commitHeard: (entry) => this.#replica?.core.commitHeard(entry),
+      ends: () => this.#replica?.core.ends,
+      isStarting: () => host.isStarting(),
     });
   }
 
@@ -172,8 +175,9 @@ export class LocalLog implements LogApi {
     this.#waiting = undefined;
     replica.leader.onChange(() => this.changed());
     replica.start();
+    this.validation.firstElection.start(replica);
     if (this.#host.isSilent()) replica.core.hold();
-    // The handshakes before the recovery could not say what is committed.
+    // The handshakes before the recovery could not say how far the log reaches.
     this.validation.handshakes.askAll();
     return replica;
   }
@@ -290,6 +294,7 @@ export class LocalLog implements LogApi {
     if (this.context.stopped.aborted) return;
     this.#stopping.abort(error);
     this.validation.handshakes.stop();
+    this.validation.firstElection.stop();
     this.#replica?.stop(error);
   }
 

@@ -161,6 +161,7 @@ export class LogNode implements NodeApi {
       budgets,
       startedAtMs: clock.nowMs(),
       isSilent: () => this.#diskId.isRunning,
+      isStarting: () => this.#named.isStarting,
       whyNotParticipating: () => this.#exclusion.reason,
       diskForgot: (reason) => this.#diskId.diskForgot(reason),
       rangeOf: (id) => this.find(id)?.recoveredReplica?.state,

@@ -4,7 +4,13 @@ import type { LogIndex, Term } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../common/limits.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
-import type { Message, ReadIndexResult, RequestVote, RequestVoteResult } from "../raft/index.ts";
+import type {
+  LogEnds,
+  Message,
+  ReadIndexResult,
+  RequestVote,
+  RequestVoteResult,
+} from "../raft/index.ts";
 import { LOG_ID_KEY } from "../wire/log-routing.ts";
 import type {
   FetchEntriesRequest,
@@ -121,8 +127,8 @@ export function toWireHandshake(handshake: Handshake): WireMeeting {
     topicRefusal: handshake.topicRefusal,
     lostPercent: handshake.lostPercent,
     committedConfiguration: handshake.committedConfiguration,
-    committedIndex: handshake.committed?.index,
-    committedTerm: handshake.committed?.term,
+    ends: handshake.ends === undefined ? null : toWireEnds(handshake.ends),
+    isStarting: handshake.isStarting ?? false,
   };
 }
 
@@ -172,12 +178,27 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
     topicRefusal: wire.topicRefusal,
     lostPercent: wire.lostPercent,
     committedConfiguration: wire.committedConfiguration,
-    ...(wire.committedIndex !== undefined && {
-      committed: { index: wire.committedIndex as LogIndex, term: wire.committedTerm as Term },
-    }),
+    ends: wire.ends === null ? undefined : fromWireEnds(wire.ends),
+    isStarting: wire.isStarting,
     ...(wire.logsCreated > 0 && {
       catalogue: { created: wire.logsCreated, logs: wire.logIds.map((id) => ({ id })) },
     }),
+  };
+}
+
+function toWireEnds({ committed, last }: LogEnds): WireMeeting["ends"] {
+  return {
+    lastIndex: last.index,
+    lastTerm: last.term,
+    committedIndex: committed.index,
+    committedTerm: committed.term,
+  };
+}
+
+function fromWireEnds(wire: NonNullable<WireMeeting["ends"]>): LogEnds {
+  return {
+    last: { index: wire.lastIndex as LogIndex, term: wire.lastTerm as Term },
+    committed: { index: wire.committedIndex as LogIndex, term: wire.committedTerm as Term },
   };
 }
 

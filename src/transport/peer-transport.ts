@@ -2,7 +2,7 @@ import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { DiskMark } from "../common/disk-mark.ts";
 import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../common/limits.ts";
 import type { CatalogueIds, LogId } from "../common/log-id.ts";
-import type { EntryId, Message, ReceivedMessage } from "../raft/index.ts";
+import type { EntryId, Message, ReceivedMessage, LogEnds } from "../raft/index.ts";
 import type { TracedEntry } from "../wire/messages/raft-messages.ts";
 
 /** The identity that a node sends with every stream and call. */
@@ -96,8 +96,10 @@ export interface Handshake {
   readonly members?: readonly MemberAddress[] | undefined;
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
-  /** The newest entry that the sender knows to be committed. */
-  readonly committed?: EntryId | undefined;
+  /** How far the sender's log reaches. Undefined until the sender has recovered it. */
+  readonly ends?: LogEnds | undefined;
+  /** True while the sender is still recovering any of its logs. */
+  readonly isStarting?: boolean | undefined;
   /** The receiver's status in the sender's cluster. It is set only in answers. */
   readonly standing?: MembershipStatus | undefined;
   /** Where clients reach the sender. */

@@ -4,6 +4,8 @@ export function refusalText(reason: string, candidate: string): string {
     outranked: "both ask at once with equal logs, and then the higher name goes first",
     "has a leader": "the leader still seems to be alive",
     "log is behind": `the log of ${candidate} is less up to date`,
+    "a member has more": `the log of ${candidate} lacks entries that another member has`,
+    "a voter is starting": "it waits to hear how far the log of another voter reaches",
     "term is older": "that term is over",
     "term is not newer": "that term has already begun",
     "vote is given": "the one vote of this term went to another node",

@@ -278,7 +278,8 @@ function whyNotElected(moment: Contacts, node: string): Omit<Answer, "source"> {
 
   const refusals = moment.refusalsOf(node);
   if (refusals.length > 0) {
-    return answer("Others did not vote for it.", [...refusals, ...obstacles]);
+    const own = problems === undefined ? [] : [problems];
+    return answer("Others did not vote for it.", [...refusals, ...obstacles, ...own]);
   }
   if (moment.campaigns(node)) {
     return answer(`It asks for votes, and has too few; ${moment.majorityText}.`, [

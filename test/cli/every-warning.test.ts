@@ -61,7 +61,7 @@ const FAULTS: Decisions = {
     client-crash client-pause client-slow client-cut narrow-link address-taken cluster-replaced`,
   // This shows only while the clocks differ. No node can know that all are equally wrong.
   clock: "clock-jump clock-years-ahead all-clocks-wrong",
-  "leader: balsa_raft_has_leader": "power-loss-of-all kill-of-all split",
+  "leader: balsa_raft_has_leader": "power-loss-of-all kill-of-all split majority-set-back",
   "members: balsa_peer_reachable": `
     power-loss kill restart pause stall crash-at-disk-operation crash-at-place crash-in-recovery
     crash-at-upkeep crash-in-first-start crash-at-store crash-at-catalogue end-in-transfer absence

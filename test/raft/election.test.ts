@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Term } from "../../src/common/brand.ts";
+import { LogIndex, Term } from "../../src/common/brand.ts";
 import { Raft } from "../../src/raft/index.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { raftConfig } from "./support/raft-config.ts";
@@ -193,5 +193,68 @@ describe("data that moves on a slow link", () => {
     solo.lead("n2");
     onlyDataFrom(solo, "n2");
     expect(solo.status).toMatchObject({ role: "leader", commitIndex: 0 });
+  });
+});
+
+describe("a node with a vote floor", () => {
+  const floor = { index: LogIndex(5), term: Term(2) };
+
+  function withFloor(to: typeof floor | "unknown"): Solo {
+    const solo = new Solo({ log: [1, 2], term: 2 });
+    solo.node.step({ type: "voteFloorChanged", floor: to });
+    return solo;
+  }
+
+  function grants(solo: Solo, last: { index: number; term: number }, preVote: boolean): boolean {
+    const answers = solo.receive("n2", requestVote(4, "n2", last, preVote));
+    solo.sync();
+    return [...answers, ...solo.sent()].some((one) => "voteGranted" in one && one.voteGranted);
+  }
+
+  describe.each([true, false])("that is asked for a vote (pre-vote: %s)", (preVote) => {
+    it.each([
+      ["refuses a log that ends before the floor", { index: 4, term: 2 }, false],
+      ["accepts a log that ends at the floor", floor, true],
+      ["accepts a shorter log with a later term", { index: 3, term: 3 }, true],
+    ])("%s", (_title, last, isGranted) => {
+      expect(grants(withFloor(floor), last, preVote)).toBe(isGranted);
+    });
+
+    it("refuses every log until the floor is known", () => {
+      const solo = withFloor("unknown");
+      expect(grants(solo, floor, preVote)).toBe(false);
+
+      solo.node.step({ type: "voteFloorChanged", floor: undefined });
+      expect(grants(solo, floor, preVote)).toBe(true);
+    });
+
+    it("still compares its own log if that is beyond the floor", () => {
+      const low = { index: LogIndex(1), term: Term(1) };
+      expect(grants(withFloor(low), low, preVote)).toBe(false);
+    });
+  });
+
+  it.each([floor, "unknown" as const])("begins no election below the floor %o", (to) => {
+    const solo = withFloor(to);
+    solo.timeOut();
+    solo.receive("n2", vote(3, { preVote: true }));
+    expect(solo.status).toMatchObject({ role: "preCandidate", currentTerm: 2 });
+  });
+
+  it("does not lead if the floor has risen during its election", () => {
+    const solo = new Solo({ log: [1, 2], term: 2 });
+    solo.timeOut();
+    solo.receive("n2", vote(3, { preVote: true }));
+    solo.sync();
+
+    solo.node.step({ type: "voteFloorChanged", floor });
+    solo.receive("n2", vote(3));
+    expect(solo.status.role).toBe("candidate");
+  });
+
+  it("leads if its log reaches the floor", () => {
+    const solo = withFloor({ index: LogIndex(2), term: Term(2) });
+    solo.lead("n2");
+    expect(solo.status.role).toBe("leader");
   });
 });

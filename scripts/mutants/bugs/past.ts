@@ -1,8 +1,9 @@
 import type { Mutant } from "../mutant.ts";
 
 const SOURCE = "a bug of Balsa in release 50c5a4a1";
+const SET_BACK = { faults: "copies", faultsMs: 8000 };
 
-/** Bugs that need a cluster with a past, and then a restored disk. */
+/** Bugs that need a restored disk. Some also need a cluster with a past. */
 export const PAST_BUGS: readonly Mutant[] = [
   {
     name: "replay-forgets-marks",
@@ -64,5 +65,61 @@ export const PAST_BUGS: readonly Mutant[] = [
       },
     ],
     simulation: { faults: "forks", past: "grown", faultsMs: 8000 },
+  },
+  {
+    name: "old-majority-elects",
+    title: "a node that has just started votes by its own log alone",
+    source: "a bug of Balsa in release 0.11.0",
+    breaks: "Disks that were set back elect one of their own, beside a node that has the records.",
+    edits: [
+      {
+        file: "raft/raft.ts",
+        find: "state.voteFloor = event.floor;",
+        replace: "state.voteFloor = undefined;",
+      },
+    ],
+    simulation: SET_BACK,
+  },
+  {
+    name: "slow-keeper-ignored",
+    title: "a node does not wait for a voter that is still recovering its logs",
+    source: "the first draft of the vote floor",
+    breaks: "Disks that were set back elect one of their own, if they recover faster.",
+    edits: [
+      {
+        file: "runtime/local-log.ts",
+        find: "isStarting: () => host.isStarting(),",
+        replace: "isStarting: () => false,",
+      },
+    ],
+    simulation: SET_BACK,
+  },
+  {
+    name: "only-commits-count",
+    title: "a longer log does not go first unless its node remembers the commit",
+    source: "the first draft of the vote floor",
+    breaks: "Disks that were set back replace the records that were acknowledged before a crash.",
+    edits: [
+      {
+        file: "runtime/peers/first-election.ts",
+        find: "this.#ends.get(peer)?.last);",
+        replace: "this.#ends.get(peer)?.committed);",
+      },
+    ],
+    simulation: SET_BACK,
+  },
+  {
+    name: "heard-commit-expires",
+    title: "a node forgets a commit when the member that has reported it is gone",
+    source: "a shortcut in the vote floor",
+    breaks: "Disks that were set back go on without records that they know to be committed.",
+    edits: [
+      {
+        file: "runtime/peers/first-election.ts",
+        find: 'raise("committed", peer, this.#ends.get(peer)?.committed);',
+        replace: 'raise("committed", peer, undefined);',
+      },
+    ],
+    test: "test/runtime/peers/first-election.long.test.ts",
   },
 ];

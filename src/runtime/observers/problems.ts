@@ -186,6 +186,12 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "remove that cause: the log grows until the node can delete and compact segments again",
   },
+  voteWithheld: {
+    severity: "critical",
+    fix:
+      "let that node run and reach the others: it may have the last copy of acknowledged " +
+      "records (docs/guide/troubleshooting.md#a-node-withholds-its-vote)",
+  },
 } as const;
 
 export type ProblemKind = keyof typeof PROBLEM_KINDS;

@@ -4,11 +4,15 @@ import type { Cancel } from "../../common/ports.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { LogContext } from "../context.ts";
 import type { DiskMarks } from "./disk-marks.ts";
+import type { FirstElection } from "./first-election.ts";
+import type { PeerStarts } from "./peer-starts.ts";
 
 /** The part of `PeerValidation` that builds a handshake and handles the answer. */
 interface Validation {
   handshake(peer: NodeId): Handshake;
   handshakeAnswered(theirs: Handshake): Promise<void>;
+  readonly firstElection: Pick<FirstElection, "handshakeEnded">;
+  readonly starts: Pick<PeerStarts, "isAwaited">;
 }
 
 /** The interval between routine handshakes with each member. */
@@ -209,16 +213,15 @@ export class Handshakes {
     const { budgets, clock, members, fail } = this.#context;
     schedule.isAsking = true;
     schedule.again = false;
-    schedule.askedMs = clock.nowMs();
+    const askedMs = (schedule.askedMs = clock.nowMs());
 
     const sent = this.#validation.handshake(peer);
     const timeoutMs = schedule.timeout.next() * budgets.processor.timeoutMultiplier;
     this.#meet(peer, schedule, sent, timeoutMs)
       .then(async (answer) => {
         schedule.resend = undefined;
-        if (answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2) {
-          schedule.timeout.reset();
-        }
+        const isInTime = answer !== undefined || clock.nowMs() - schedule.askedMs < timeoutMs / 2;
+        if (isInTime) schedule.timeout.reset();
 
         // Ignore the answer of a node that was removed meanwhile. It may return on another disk.
         const isCurrent = this.#running && this.#peers.get(peer) === schedule;
@@ -231,6 +234,7 @@ export class Handshakes {
           answer?.identity.nodeId === peer && answer.identity.clusterId === sent.identity.clusterId;
         if (!isThere && !this.#marks.isSettled(peer)) members.missed(peer);
         schedule.misses = isThere ? 0 : schedule.misses + 1;
+        if (isInTime) this.#validation.firstElection.handshakeEnded(peer, askedMs);
 
         schedule.isAsking = false;
         // The peer is waiting to hear that this node has compared its disk, so tell it soon.
@@ -261,10 +265,13 @@ export class Handshakes {
   }
 
   #askAgain(peer: NodeId, schedule: PeerSchedule, hasNews: boolean): void {
-    const { timeoutMultiplier } = this.#context.budgets.processor;
+    const { budgets, policy } = this.#context;
+    const { timeoutMultiplier } = budgets.processor;
     if (!this.#running) return;
+
+    const isAwaited = policy.managesCluster && this.#validation.starts.isAwaited(peer);
     if (hasNews) this.#askAfter(peer, schedule, HINT_MS);
-    else if (this.#marks.isSettled(peer)) this.#askRoutinely(peer, schedule);
+    else if (this.#marks.isSettled(peer) && !isAwaited) this.#askRoutinely(peer, schedule);
     else this.#askAfter(peer, schedule, timeoutMultiplier * schedule.retryDelay.next());
   }
 }

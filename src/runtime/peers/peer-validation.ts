@@ -3,12 +3,14 @@ import { CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import type { CatalogueIds } from "../../common/log-id.ts";
 import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
-import type { EntryId } from "../../raft/index.ts";
+import type { LogEnds } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { Handshake, PeerIdentity, MembershipStatus } from "../../transport/peer-transport.ts";
 import type { LogContext } from "../context.ts";
 import { DiskMarks, type MarkEvents } from "./disk-marks.ts";
+import { FirstElection } from "./first-election.ts";
 import { Handshakes } from "./handshakes.ts";
+import { PeerStarts } from "./peer-starts.ts";
 import { SlowLinkDetector } from "../guards/slow-link-detector.ts";
 import { versionRefusal } from "./peer-versions.ts";
 
@@ -32,10 +34,10 @@ export interface ValidationEvents extends MarkEvents {
   readonly catalogueHeard: (catalogue: CatalogueIds) => void;
   /** Returns the index of the newest configuration that this node has applied. */
   readonly committedConfiguration: () => number | undefined;
-  /** Returns the newest entry that this node knows to be committed. */
-  readonly committed?: () => EntryId | undefined;
-  /** Called with the newest committed entry that a member reported at its address. */
-  readonly commitHeard?: (entry: EntryId | undefined) => void;
+  /** Returns how far this log reaches, once it is recovered. */
+  readonly ends: () => LogEnds | undefined;
+  /** Returns whether this node is still recovering any of its logs. */
+  readonly isStarting: () => boolean;
 }
 
 /**
@@ -46,6 +48,8 @@ export class PeerValidation {
   readonly handshakes: Handshakes;
   readonly link: SlowLinkDetector;
   readonly marks: DiskMarks;
+  readonly starts: PeerStarts;
+  readonly firstElection: FirstElection;
   readonly #context: LogContext;
   readonly #identity: LogDirectory["identity"];
   readonly #hardState: LogDirectory["hardState"];
@@ -86,6 +90,8 @@ export class PeerValidation {
     this.handshakes = new Handshakes(context, this, this.marks);
     this.link =
       context.defaultLog?.link ?? new SlowLinkDetector(context, (peer) => this.handshake(peer));
+    this.starts = context.defaultLog?.starts ?? new PeerStarts(context.clock, this.handshakes);
+    this.firstElection = new FirstElection(context, this);
 
     context.members.onChange(() => this.#reviewPeers());
   }
@@ -122,7 +128,8 @@ export class PeerValidation {
       compared: this.marks.hasComparedWith(peer),
       members: members.toIntroduce(),
       committedConfiguration: this.#events.committedConfiguration(),
-      committed: this.#events.committed?.(),
+      ends: this.#events.ends(),
+      isStarting: this.#events.isStarting(),
       clientAddress: members.clientAddress(self),
       isMember: this.marks.ownDiskIsVoter,
       lostPercent: Math.round(100 * budgets.processor.lostShare),
@@ -200,13 +207,13 @@ export class PeerValidation {
    * Handles a handshake that the peer started. Its claims about disks are not trusted: they only
    * make this node ask the peer at its address.
    */
-  called({ identity, committed, compared, mark }: Handshake): void {
+  called({ identity, compared, ends, mark }: Handshake): void {
     const { nodeId } = identity;
     const isNew =
       this.#answering.get(nodeId)?.bootId !== identity.bootId || !this.#hasAnswered(identity);
     const mayCount = compared === true && !this.marks.isSettled(nodeId);
     // The peer's last answer came before it had recovered its log.
-    const knowsMore = committed !== undefined && this.committedAt(nodeId) === undefined;
+    const knowsMore = ends !== undefined && this.#answers.get(nodeId)?.ends === undefined;
     if (isNew || mayCount || knowsMore || mark?.forgot !== undefined) this.handshakes.soon(nodeId);
   }
 
@@ -232,16 +239,11 @@ export class PeerValidation {
     const isOlder = (theirs.committedConfiguration ?? ours) < ours;
     if (theirs.standing === "removed" && !isOlder) this.#events.removed(peer.nodeId, term);
 
-    this.#events.commitHeard?.(theirs.committed);
+    if (this.#context.policy.managesCluster) this.starts.answered(theirs);
+    this.firstElection.answered(theirs);
     if (theirs.catalogue !== undefined) this.#events.catalogueHeard(theirs.catalogue);
     this.#noteReach(peer.nodeId, theirs.standing);
     return this.marks.compare(theirs);
-  }
-
-  /** Returns the committed entry that the peer reported in its last answer. */
-  committedAt(peer: NodeId): EntryId | undefined {
-    const answer = this.#answers.get(peer);
-    return answer && this.refusal(answer.identity) === undefined ? answer.committed : undefined;
   }
 
   /** Whether the peer has answered a handshake of this log since the peer last started. */

@@ -1,4 +1,4 @@
-import type { Effect, EntryId, Proposal, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
+import type { Effect, LogEnds, Proposal, Raft, RaftEvent, RaftStatus } from "../../raft/index.ts";
 import type { LogContext, StepObserver } from "../context.ts";
 import type { Core, EventPayload } from "./replica-context.ts";
 import type { Rest } from "./features/named-logs/rest.ts";
@@ -101,14 +101,8 @@ export class CoreLoop implements Core {
     return this.#rest.withContacts(this.#raft.status());
   }
 
-  get committed(): EntryId | undefined {
-    return this.#raft.committed;
-  }
-
-  /** Tells the core of an entry that a member knows to be committed, unless it has that entry. */
-  commitHeard(entry: EntryId | undefined): void {
-    if (entry === undefined || entry.index <= (this.committed?.index ?? 0)) return;
-    this.post({ type: "commitHeard", entry });
+  get ends(): LogEnds {
+    return this.#raft.ends;
   }
 
   lacksSpaceFor(proposal: Proposal): boolean {

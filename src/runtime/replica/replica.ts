@@ -227,7 +227,6 @@ export class Replica implements ReplicaApi {
     for (const peer of members.peers) {
       const admitted = this.#context.validation.marks.isAdmitted(peer);
       core.post({ type: "peerAdmitted", peer, admitted });
-      this.core.commitHeard(this.#context.validation.committedAt(peer));
     }
 
     this.#entryRepair.start();

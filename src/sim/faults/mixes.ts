@@ -18,6 +18,7 @@ import {
   REMOTE_STORE_FAULTS,
   SNAPSHOT_AGAIN,
 } from "./maintenance-faults.ts";
+import { MAJORITY_SET_BACK } from "./majority-set-back.ts";
 import { MEMBER_CHANGES } from "./member-changes.ts";
 import type { FaultKind } from "./nemesis.ts";
 import { NETWORK_FAULTS } from "./network-faults.ts";
@@ -146,6 +147,8 @@ export const FAULT_MIXES = {
   },
   /** A disk is set back to a copy whose age all other voters must notice. */
   restores: { kinds: [OLDER_START], isLight: true },
+  /** A majority of the disks is set back to copies from the same term, and nothing may be lost. */
+  copies: { kinds: [MAJORITY_SET_BACK], drawn: ["logs"], isLight: true },
   /**
    * A disk is set back to any copy, so that the history may fork. Only `committed-kept`,
    * `old-copies` and `exceptions` judge such a run.
@@ -270,6 +273,7 @@ type FaultMix = keyof typeof FAULT_MIXES;
 export const FAULT_KINDS: readonly FaultKind[] = [
   ...EVERY_KIND,
   ANY_COPY,
+  MAJORITY_SET_BACK,
   CORRUPTION_BESIDE_NEW_DISK,
   THROTTLE,
   ...PERMANENT_FAULTS,

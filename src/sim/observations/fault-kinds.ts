@@ -77,6 +77,7 @@ export const EXEMPTIONS = {
   "lasting-stuck-disk": [],
   // Disks that forget. The record of a named log has the loss of that log as `wiped`.
   "old-backup": ["lost entries"],
+  "majority-set-back": ["lost entries"],
   "older-start": LOST_DISK,
   "any-copy": LOST_DISK,
   "lost-hard-state": [...CORRUPT_FILE, "lost hard state"],

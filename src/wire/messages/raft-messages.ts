@@ -111,12 +111,21 @@ export interface WireMeeting {
   readonly lostPercent?: number | undefined;
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
-  /** The newest entry that the sender knows to be committed. */
-  readonly committedIndex?: number | undefined;
-  readonly committedTerm?: number | undefined;
+  /** How far the sender's log reaches. It is absent until the sender has recovered the log. */
+  readonly ends: WireLogEnds | null;
+  /** True while the sender is still recovering any of its logs. */
+  readonly isStarting: boolean;
 }
 
 export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";
+
+export interface WireLogEnds {
+  readonly lastIndex: number;
+  readonly lastTerm: number;
+  /** The newest entry that the sender knows to be committed. */
+  readonly committedIndex: number;
+  readonly committedTerm: number;
+}
 
 export interface WireLinkProbe {
   /** Asks the receiver to measure its links to the other voters before it answers. */

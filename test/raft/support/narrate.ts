@@ -89,8 +89,8 @@ export function describeEvent(event: RaftEvent): string {
       return "wakes";
     case "received":
       return `< ${event.from} ${describeMessage(event.message)}`;
-    case "commitHeard":
-      return `learns that ${id(event.entry)} is committed`;
+    case "voteFloorChanged":
+      return `has the vote floor ${typeof event.floor === "object" ? id(event.floor) : (event.floor ?? "none")}`;
     case "termConfirmed":
       return `learns that a peer is in term ${event.term}`;
     case "proposed":

@@ -21,6 +21,8 @@ function start(managesCluster = true) {
   const validation = {
     handshake: () => ({ identity: { nodeId: "n1" } }),
     handshakeAnswered: async ({ identity }) => void answered.push(identity.bootId),
+    firstElection: { handshakeEnded: () => undefined },
+    starts: { isAwaited: () => false },
   };
   const handshakes = new Handshakes(context, validation, { isSettled: () => false });
   handshakes.start();

@@ -63,6 +63,9 @@ class Node {
       removed: () => undefined,
       unreached: (peer) => this.unreachedBy.push(peer),
       committedConfiguration: () => undefined,
+      catalogueHeard: () => undefined,
+      ends: () => undefined,
+      isStarting: () => false,
     });
     this.validation.handshakes.soon = (peer) => void this.soon.push(peer);
   }

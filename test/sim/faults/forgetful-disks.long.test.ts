@@ -42,3 +42,13 @@ describe("a restored disk in a cluster with a past", () => {
     await firstRun({ ...FORKS, seed: 117 }, traces("log.conflict"));
   });
 });
+
+describe("a majority of disks that is set back while one voter has all commits", () => {
+  it.each([3, 5])("loses nothing in a cluster of %i with named logs", async (nodes) => {
+    const options = { ...DEFAULT_RUN, faults: "copies", faultsMs: 6000, nodes, seed: 1 };
+    await firstRun(
+      options,
+      ({ record, strikes }) => "majority-set-back" in strikes && record.namedLogs !== undefined,
+    );
+  });
+});

@@ -78,6 +78,8 @@ interface LeaderWaiter {
 export class NamedLogs {
   /** The paths that were found in `logs/` at startup and that the list of logs does not name. */
   unknownPaths: readonly string[] = [];
+  /** True until each log that was on the disk is recovered, or has failed to open. */
+  isStarting = true;
   readonly #host: LogHost;
   readonly #defaultLog: LocalLog;
   readonly #directories: NamedDirectories;
@@ -293,6 +295,7 @@ export class NamedLogs {
     await this.#inTurns(directories.idsOf("ready"), (id) =>
       this.#openLog(id).catch((thrown: unknown) => this.#haltUnlessDeleted(id, asFatal(thrown))),
     );
+    this.isStarting = false;
   }
 
   /**
@@ -557,6 +560,7 @@ export class NamedLogs {
         members,
         bootId,
         link: this.#defaultLog.validation.link,
+        starts: this.#defaultLog.validation.starts,
         isReachable: (peer) => this.#defaultLog.validation.handshakes.isReachable(peer),
         keyIds: () => this.#keyIds(),
         clusterVersion: () => this.#defaultLog.recoveredReplica?.state.clusterVersion,

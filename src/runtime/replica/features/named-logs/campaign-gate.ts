@@ -4,6 +4,7 @@ import { hasMajority } from "../../../../common/membership.ts";
 import type { Clock } from "../../../../common/ports.ts";
 import type { NodeBudgets } from "../../../budgets/budgets.ts";
 import type { ClusterMembers } from "../../../cluster-members.ts";
+import type { FirstElection } from "../../../peers/first-election.ts";
 import type { Leadership } from "../../leadership.ts";
 
 /**
@@ -30,6 +31,7 @@ export interface GateContext {
   readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
   readonly validation: {
     readonly marks: { isSettled(peer: NodeId): boolean; onSettled(listener: () => void): void };
+    readonly firstElection: Pick<FirstElection, "isWaiting" | "onWaitOver">;
   };
 }
 
@@ -107,11 +109,12 @@ export class CampaignGate {
     }
   }
 
+  /** A node that withholds its own vote cannot win, whoever else has answered. */
   get #hasSettledMajority(): boolean {
     const { members, nodeId, validation } = this.#context;
     const counts = (voter: NodeId): boolean =>
       voter === nodeId || validation.marks.isSettled(voter);
-    return hasMajority(members.membership, counts);
+    return hasMajority(members.membership, counts) && !validation.firstElection.isWaiting;
   }
 
   /** Whether the preferred leader is another node, and that node is running. */

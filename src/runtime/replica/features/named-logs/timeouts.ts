@@ -56,6 +56,7 @@ export class StaggeredTimeouts implements Timeouts {
     this.#gate = new CampaignGate(context);
     context.leader.onChange(() => this.#leaderChanged());
     context.validation.marks.onSettled(() => this.#peerSettled());
+    context.validation.firstElection.onWaitOver(() => this.#peerSettled());
   }
 
   reached(early: boolean): void {

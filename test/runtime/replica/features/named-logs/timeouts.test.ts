@@ -5,6 +5,8 @@ import {
   StaggeredTimeouts,
 } from "../../../../../src/runtime/replica/features/named-logs/timeouts.ts";
 
+const firstElection = { isWaiting: false, onWaitOver: () => undefined };
+
 /** Returns the events that a leader's core gets at a timeout, while no sync waits for its turn. */
 function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] {
   const events: string[] = [];
@@ -12,7 +14,7 @@ function eventsAtTimeout(isFull: boolean, syncsDone: number): readonly string[] 
     budgets: { sharedDisk: { syncs: { areWaiting: () => false, done: () => syncsDone } } },
     core: { post: ({ type }: RaftEvent) => events.push(type) },
     directory: { journal: { writer: { isFull } } },
-    validation: { marks: { onSettled: () => undefined } },
+    validation: { marks: { onSettled: () => undefined }, firstElection },
     leader: { role: "leader", onChange: () => undefined },
   };
   new StaggeredTimeouts(context as unknown as TimeoutsContext, () => true).reached(false);
@@ -39,7 +41,7 @@ function eventsAfterWait(isResting: boolean): readonly string[] {
     options: { electionTimeoutMsMin: 500, electionTimeoutMsMax: 1000 },
     rest: { isResting },
     scheduler: { after: (_: number, run: () => void) => (timers.push(run), () => undefined) },
-    validation: { marks: { isSettled: () => false, onSettled: () => undefined } },
+    validation: { marks: { isSettled: () => false, onSettled: () => undefined }, firstElection },
   };
   new StaggeredTimeouts(context as unknown as TimeoutsContext, () => false).reached(false);
   events.length = 0;

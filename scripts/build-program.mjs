@@ -14,8 +14,8 @@ const folder = join(root, "dist/bin");
  */
 const PROGRAM = "dist/cli/run-process.js";
 const NOTICE = "// LICENSES.txt has the licenses of the bundled packages.";
-/** These parsers are bundled. All other packages stay outside, so that a user can update them. */
-const BUNDLED = ["hysnappy", "unbash", "yaml", "yargs"];
+/** These are bundled. All other packages stay outside, so that a user can update them. */
+const BUNDLED = ["hysnappy", "lru-cache", "string-width", "unbash", "yaml", "yargs"];
 const manifest = JSON.parse(await readFile(join(root, "package.json"), "utf8"));
 const packages = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
 
@@ -55,7 +55,7 @@ const onlyCommands = (commands) => ({
 });
 
 /**
- * yargs measures its help at every run with `string-width`, whose Unicode tables are slow to load.
+ * Tables and the help of yargs use `string-width`, whose Unicode tables are slow to load.
  * This loads them only for a text that is not plain ASCII.
  * @type {import("esbuild").Plugin}
  */

@@ -9,7 +9,7 @@ export function sizeText(bytes: number): string {
 
 /** Joins names for a sentence: `n1`, `n1 and n2`, or `n1, n2 and n3`. */
 export function joinNames(names: readonly string[]): string {
-  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+  return new Intl.ListFormat("en-GB").format(names);
 }
 
 /** Formats a time, such as `2026-01-31T12:00:00.000Z`. */

@@ -22,6 +22,12 @@ describe("a table", () => {
     );
   });
 
+  it("gives two columns to a wide character, and none to a combining one", () => {
+    expect(asTable(["訂單記錄", "cafe\u0301"], columns.slice(0, 2), 80)).toBe(
+      "NODE      ROLE\n訂單記錄  follower\ncafe\u0301      follower\n",
+    );
+  });
+
   it("leaves out a further table unless one of its cells has a text", () => {
     const note = { header: "NOTE", value: (name: string) => (name === "n2" ? "slow" : "") };
     const noted = columns.with(3, note);

@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import stringWidth from "string-width";
 import type { OfTopic } from "../../client/index.ts";
 import { printable, printableLines } from "../../common/printable.ts";
 import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
@@ -65,7 +66,7 @@ export function wrapped(parts: readonly string[], maxWidth = terminalWidth()): s
   const lines: string[] = [];
   for (const part of parts.map(printable)) {
     const longer = `${lines.at(-1)}  ${part}`;
-    if (lines.length > 0 && width(longer) <= maxWidth) lines[lines.length - 1] = longer;
+    if (lines.length > 0 && stringWidth(longer) <= maxWidth) lines[lines.length - 1] = longer;
     else lines.push(part);
   }
   return lines.map((line) => `${line}\n`).join("");
@@ -86,7 +87,7 @@ export function asTable<Row>(
   const lines = [columns.map(({ header }) => header), ...cells];
   const widths = columns.map(({ mayBeLong }, at) =>
     lines
-      .map((line) => width(line[at] ?? ""))
+      .map((line) => stringWidth(line[at] ?? ""))
       .filter((one, row) => row === 0 || mayBeLong !== true || one <= maxWidth / 3)
       .reduce((widest, one) => Math.max(widest, one)),
   );
@@ -96,7 +97,7 @@ export function asTable<Row>(
   for (const [at, { align }] of columns.entries()) {
     // A text in the last column may continue in the next line of the terminal.
     const isText = at === columns.length - 1 && align !== "right";
-    const needed = 2 + (isText ? width(columns[at]?.header ?? "") : (widths[at] ?? 0));
+    const needed = 2 + (isText ? stringWidth(columns[at]?.header ?? "") : (widths[at] ?? 0));
     if (used + needed > maxWidth && (tables.at(-1)?.length ?? 0) > 1) {
       tables.push([0]);
       used = widths[0] ?? 0;
@@ -125,8 +126,8 @@ function drawTable(
       const padded = chosen.map((at) => {
         const cell = line[at] ?? "";
         end += 2 + (widths[at] ?? 0);
-        if (width(cell) > (widths[at] ?? 0)) return `${cell}\n${" ".repeat(end)}`;
-        const room = " ".repeat((widths[at] ?? 0) - width(cell));
+        if (stringWidth(cell) > (widths[at] ?? 0)) return `${cell}\n${" ".repeat(end)}`;
+        const room = " ".repeat((widths[at] ?? 0) - stringWidth(cell));
         return columns[at]?.align === "right" ? room + cell : cell + room;
       });
       return `${padded.join("  ").trimEnd()}\n`;
@@ -195,9 +196,4 @@ export async function write(data: string | Uint8Array): Promise<void> {
   if (data.length === 0 || hasReaderLeft()) return;
   // An error ends the wait, and `onOutputError` handles it.
   if (!process.stdout.write(data)) await once(process.stdout, "drain").catch(() => {});
-}
-
-/** Returns the width in columns. Every character that tables use is one column wide. */
-function width(text: string): number {
-  return [...text].length;
 }

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { Budget, Holder } from "../../common/budget.ts";
@@ -83,7 +84,7 @@ export interface IndexedFile {
 /** Finds, reads and verifies frames in files that have index entries. */
 export class CompactedLogReader {
   readonly indexEntries: IndexEntryLookup;
-  readonly #cursors = new Map<string, Cursor>();
+  readonly #cursors = new LRUCache<string, Cursor>({ max: MAX_CURSORS });
 
   /** `budget` limits the memory for cached index entries. */
   constructor(budget?: Budget) {
@@ -167,10 +168,6 @@ export class CompactedLogReader {
   #remember(file: IndexedFile, { end, nextOffset, run }: CompactedFrames): void {
     if (end.position >= file.frameBytes) return;
     this.#cursors.set(`${file.name} ${nextOffset}`, { ...end, after: run.last.index });
-    const oldest = this.#cursors.keys().next();
-    if (this.#cursors.size > MAX_CURSORS && oldest.done !== true) {
-      this.#cursors.delete(oldest.value);
-    }
   }
 }
 
@@ -393,7 +390,7 @@ interface Page {
 
 /** Finds index entries of compacted files, with a bounded cache of pages. */
 class IndexEntryLookup implements Holder {
-  readonly #pages = new Map<string, Page>();
+  readonly #pages = new LRUCache<string, Page>({ max: MAX_PAGES });
   readonly #budget: Budget | undefined;
 
   constructor(budget: Budget | undefined) {
@@ -460,11 +457,7 @@ class IndexEntryLookup implements Holder {
   async #page(opened: ReadableFile, file: IndexedFile, number: number): Promise<Page> {
     const key = `${file.name} ${number}`;
     const page = this.#pages.get(key) ?? (await readPage(opened, file, number));
-    // Inserting the page again keeps the map in the order of last use.
-    this.#pages.delete(key);
     this.#pages.set(key, page);
-    const oldest = this.#pages.keys().next();
-    if (this.#pages.size > MAX_PAGES && oldest.done !== true) this.#pages.delete(oldest.value);
     this.#budget?.report(this, this.#pages.size * PAGE_INDEX_ENTRIES * COMPACTED_INDEX_ENTRY_BYTES);
     return page;
   }

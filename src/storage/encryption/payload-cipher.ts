@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import {
@@ -70,7 +71,7 @@ export class PayloadCipher {
   readonly #keys: ReadonlyMap<string, Uint8Array>;
   readonly #functions: CipherFunctions;
   /** The cache of derived keys, which all logs of the node share. */
-  #cipherKeys = new Map<string, Uint8Array>();
+  #cipherKeys = new LRUCache<string, Uint8Array>({ max: MAX_CIPHER_KEYS });
 
   /** @param keys The encryption keys, with the newest one last. */
   constructor(keys: readonly Uint8Array[], functions: CipherFunctions, logId = DEFAULT_LOG.id) {
@@ -168,11 +169,6 @@ export class PayloadCipher {
 
     const key = this.#keys.get(keyId);
     if (key === undefined) throw missingKey(keyId, this.keyIds);
-
-    const [oldest] = this.#cipherKeys.keys();
-    if (this.#cipherKeys.size >= MAX_CIPHER_KEYS && oldest !== undefined) {
-      this.#cipherKeys.delete(oldest);
-    }
 
     const made = this.#derive(key, randomValue, PAYLOAD_PURPOSE);
     this.#cipherKeys.set(name, made);

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { partitionPoint } from "../../common/binary-search.ts";
 import type { Offset } from "../../common/brand.ts";
 import { NODE_LIMITS } from "../../common/node-limits.ts";
@@ -23,13 +24,12 @@ const MAX_BLOCKS = 2 ** 24;
 
 /** Keeps the blocks of key files that were used last. */
 export class KeyBlockCache {
-  readonly #blocks = new Map<number, DataView>();
+  readonly #blocks: LRUCache<number, DataView>;
   readonly #numbers = new WeakMap<KeyFile, number>();
-  readonly #maxBytes: number;
   #files = 0;
 
   constructor(maxBytes = NODE_LIMITS.cachedKeyBytes) {
-    this.#maxBytes = maxBytes;
+    this.#blocks = new LRUCache({ maxSize: maxBytes, sizeCalculation: () => BLOCK_BYTES });
   }
 
   /** Identifies a block. A file that is opened again shares no id with its predecessor. */
@@ -39,17 +39,11 @@ export class KeyBlockCache {
   }
 
   get(id: number): DataView | undefined {
-    const block = this.#blocks.get(id);
-    if (block !== undefined) this.set(id, block);
-    return block;
+    return this.#blocks.get(id);
   }
 
   set(id: number, block: DataView): void {
-    this.#blocks.delete(id);
     this.#blocks.set(id, block);
-    if (this.#blocks.size * BLOCK_BYTES <= this.#maxBytes) return;
-    const [oldest = id] = this.#blocks.keys();
-    this.#blocks.delete(oldest);
   }
 }
 

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { LogIndex } from "../../common/brand.ts";
 import type { Holder } from "../../common/budget.ts";
 import { viewOf } from "../../common/frame.ts";
@@ -12,6 +13,8 @@ import type { SegmentFiles } from "./segment-files.ts";
 const PAGE_INDEX_ENTRIES = 680;
 /** The number of cached pages. They take 2 MiB, whatever the size of the log. */
 const MAX_PAGES = 64;
+/** The cached bounds of pages cover at least 58 segments of 64 MiB. */
+const MAX_BOUNDS_BYTES = 1 << 20;
 
 /**
  * The number of pages in one read of a survey, which reads a segment's whole index. These 36 MiB
@@ -63,10 +66,13 @@ function pageKey({ stem }: SealedSegment, number: number): string {
  */
 export class IndexEntryPages implements Holder {
   readonly #files: SegmentFiles;
-  readonly #pages = new Map<string, Promise<Page>>();
+  readonly #pages = new LRUCache<string, Promise<Page>>({ max: MAX_PAGES });
   /** How often the `.index` file of a segment was replaced, by its stem. */
   readonly #versions = new Map<string, number>();
-  #bounds = new BoundsCache();
+  readonly #bounds = new LRUCache<string, PageBounds>({
+    maxSize: MAX_BOUNDS_BYTES,
+    sizeCalculation: ({ bytes }) => Math.max(1, bytes),
+  });
   #epoch = 0;
 
   constructor(files: SegmentFiles) {
@@ -101,7 +107,7 @@ export class IndexEntryPages implements Holder {
 
   release(): void {
     this.#pages.clear();
-    this.#bounds = new BoundsCache();
+    this.#bounds.clear();
   }
 
   #dropPages(segment: SealedSegment): void {
@@ -274,13 +280,9 @@ export class IndexEntryPages implements Holder {
   }
 
   #use(key: string, page: Promise<Page>): void {
-    // Insert the page again, so that the map stays ordered by last use.
-    this.#pages.delete(key);
     this.#pages.set(key, page);
-    const oldest = this.#pages.keys().next();
-    if (this.#pages.size > MAX_PAGES && oldest.done !== true) this.#pages.delete(oldest.value);
-    const bytes = this.#pages.size * PAGE_INDEX_ENTRIES * INDEX_ENTRY_BYTES + this.#bounds.bytes;
-    this.#files.budgets.indexEntries.report(this, bytes);
+    const pageBytes = this.#pages.size * PAGE_INDEX_ENTRIES * INDEX_ENTRY_BYTES;
+    this.#files.budgets.indexEntries.report(this, pageBytes + this.#bounds.calculatedSize);
   }
 
   /** Reads the pages from `number` to `to`, inclusive, in one read. */
@@ -320,12 +322,6 @@ export class IndexEntryPages implements Holder {
 export type IndexEntryKey = "offset" | "timestamp";
 
 /**
- * The number of pages whose bounds are cached. They take 1 MiB and cover at least 58 segments of 64
- * MiB.
- */
-const MAX_BOUNDED_PAGES = 64 * 1024;
-
-/**
  * The first offset and timestamp of every index page of a sealed segment. This takes 16 bytes for
  * each page of 32 KiB.
  */
@@ -337,6 +333,10 @@ export class PageBounds {
   constructor(pages: number) {
     this.pages = pages;
     this.#keys = { offset: new Float64Array(pages), timestamp: new Float64Array(pages) };
+  }
+
+  get bytes(): number {
+    return this.#keys.offset.byteLength + this.#keys.timestamp.byteLength;
   }
 
   /** Adds the next page, given its first index entry. */
@@ -355,45 +355,6 @@ export class PageBounds {
       0,
       lastAtMost(this.#known, (page) => firsts[page] ?? 0, target),
     );
-  }
-}
-
-/** Caches the page bounds of recently used segments, up to {@link MAX_BOUNDED_PAGES} pages. */
-export class BoundsCache {
-  readonly #bounds = new Map<string, PageBounds>();
-  readonly #maxPages: number;
-  #pages = 0;
-
-  constructor(maxPages = MAX_BOUNDED_PAGES) {
-    this.#maxPages = maxPages;
-  }
-
-  get bytes(): number {
-    return this.#pages * 2 * Float64Array.BYTES_PER_ELEMENT;
-  }
-
-  get(stem: string): PageBounds | undefined {
-    const found = this.#bounds.get(stem);
-    if (found === undefined) return undefined;
-    // Insert the bounds again, so that the map stays ordered by last use.
-    this.#bounds.delete(stem);
-    this.#bounds.set(stem, found);
-    return found;
-  }
-
-  set(stem: string, bounds: PageBounds): void {
-    this.delete(stem);
-    this.#bounds.set(stem, bounds);
-    this.#pages += bounds.pages;
-    for (const oldest of [...this.#bounds.keys()]) {
-      if (this.#pages <= this.#maxPages) break;
-      this.delete(oldest);
-    }
-  }
-
-  delete(stem: string): void {
-    this.#pages -= this.#bounds.get(stem)?.pages ?? 0;
-    this.#bounds.delete(stem);
   }
 }
 

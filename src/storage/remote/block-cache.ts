@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import type { Budget, Holder } from "../../common/budget.ts";
 import { FatalError } from "../../common/errors.ts";
 import { type FileSystem, withFile } from "../disk/file-system.ts";
@@ -39,7 +40,7 @@ export class BlockCache implements Holder {
   readonly #kept = new Map<string, KeptBlock>();
   readonly #fetching = new Map<string, Promise<Uint8Array>>();
   /** The number of the last block read from each object. */
-  readonly #followed = new Map<string, number>();
+  readonly #followed = new LRUCache<string, number>({ max: MAX_FOLLOWED });
   #isWanted: (object: string) => boolean = () => true;
   /** Serializes changes to the directory. */
   #changing = Promise.resolve();
@@ -131,12 +132,7 @@ export class BlockCache implements Holder {
   /** Prefetches the next blocks if the object is being read sequentially. */
   #readAhead(object: string, number: number, size: number): void {
     const before = this.#followed.get(object);
-    this.#followed.delete(object);
     this.#followed.set(object, number);
-    for (const oldest of this.#followed.keys()) {
-      if (this.#followed.size > MAX_FOLLOWED) this.#followed.delete(oldest);
-      break;
-    }
 
     if (before === undefined || number < before || number > before + 1) return;
     for (let next = number + 1; next <= number + BLOCKS_AHEAD; next++) {

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { assert } from "../../common/assert.ts";
 import type { LogIndex, Offset } from "../../common/brand.ts";
 import type { Budget } from "../../common/budget.ts";
@@ -31,7 +32,11 @@ export class RemoteLog {
   /** Returns the remote segments that the committed entries record, oldest first. */
   readonly #segments: () => readonly RemoteSegment[];
   readonly #reader: CompactedLogReader;
-  readonly #files = new Map<string, IndexedFile>();
+  readonly #files = new LRUCache<string, IndexedFile>({
+    // With `max`, every log would allocate the whole table at once.
+    maxSize: MAX_KNOWN_FILES,
+    sizeCalculation: () => 1,
+  });
   /** Every check of retention asks for all statuses, so each is built once. */
   readonly #statuses = new WeakMap<RemoteSegment, SegmentStatus>();
   /** The list of segments that the cache was last told about. */
@@ -256,10 +261,6 @@ export class RemoteLog {
     const file = objectFile(object, bytes, footer);
 
     this.#files.set(object, file);
-    for (const oldest of this.#files.keys()) {
-      if (this.#files.size > MAX_KNOWN_FILES) this.#files.delete(oldest);
-      break;
-    }
     return file;
   }
 

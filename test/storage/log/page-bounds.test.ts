@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { BoundsCache, PageBounds } from "../../../src/storage/log/index-pages.ts";
+import { PageBounds } from "../../../src/storage/log/index-pages.ts";
 
 function bounds(...firsts: readonly number[]): PageBounds {
   const found = new PageBounds(firsts.length);
@@ -21,29 +21,5 @@ describe("page bounds", () => {
     found.add({ offset: 1, timestamp: 1 });
     found.add({ offset: 40, timestamp: 1 });
     expect(found.pageOf("offset", 50)).toBe(1);
-  });
-});
-
-describe("the cache of page bounds", () => {
-  it("holds a limited number of pages, and removes the least recently used", () => {
-    const cache = new BoundsCache(5);
-    const held = () => ["a", "b", "c", "d"].filter((stem) => cache.get(stem) !== undefined);
-    for (const stem of ["a", "b", "c"]) cache.set(stem, bounds(1));
-    expect(held()).toEqual(["a", "b", "c"]);
-    cache.get("a");
-    cache.set("d", bounds(1, 2, 3));
-    expect(held()).toEqual(["a", "c", "d"]);
-    cache.set("e", bounds(1, 2, 3, 4, 5));
-    expect(held()).toEqual([]);
-  });
-
-  it("does not count pages that were replaced or deleted", () => {
-    const cache = new BoundsCache(4);
-    cache.set("a", bounds(1, 2));
-    cache.set("a", bounds(1, 2, 3));
-    cache.delete("a");
-    cache.delete("a");
-    cache.set("b", bounds(1, 2, 3, 4));
-    expect(cache.get("b")).toBeDefined();
   });
 });

@@ -19,12 +19,12 @@ const BELOW_RUNTIME = ["common", "raft", "storage", "statemachine", "wire", "tra
 export const LAYERS: Readonly<Record<string, Layer>> = {
   common: { folders: [] },
   raft: { folders: ["common"] },
-  // These packages are optional, and are loaded only if a node uses them.
-  storage: { folders: ["common"], types: ["raft"], packages: ["@aws-sdk/"] },
+  // The packages of AWS are optional, and are loaded only if a node uses them.
+  storage: { folders: ["common"], types: ["raft"], packages: ["@aws-sdk/", "lru-cache"] },
   statemachine: { folders: ["common"], types: ["raft"] },
   wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },
   transport: { folders: ["common", "wire"], types: ["raft"], packages: GRPC },
-  runtime: { folders: BELOW_RUNTIME, packages: ["yaml", "zod"] },
+  runtime: { folders: BELOW_RUNTIME, packages: ["lru-cache", "yaml", "zod"] },
   service: { folders: ["common", "wire", "runtime"], types: ["statemachine"], packages: GRPC },
   kafka: {
     folders: ["common", "wire", "runtime", "service"],

@@ -1,3 +1,4 @@
+import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import type { LogId } from "../../../common/log-id.ts";
 import { randomInteger } from "../../../common/ports.ts";
@@ -83,7 +84,7 @@ export class Fitness implements FitnessApi {
   #hadSuccessor = false;
   /** The core's status at the previous check, if this node led then. */
   #statusAsLeader: RaftStatus | undefined;
-  #attempts = 0;
+  readonly #pause = new DoublingDelay(CHECK_EVERY_MS, MAX_PAUSE_MS);
   #nextAttemptMs = 0;
   #isStopped = false;
 
@@ -283,7 +284,7 @@ export class Fitness implements FitnessApi {
     if (isShort && policy.managesCluster) validation.handshakes.askAll();
 
     const status = this.#context.core.status();
-    if (status.unfitness === FIT && !isShort) this.#attempts = 0;
+    if (status.unfitness === FIT && !isShort) this.#pause.reset();
 
     // Hand over only if two checks in a row find a successor. A fault that all nodes share does not
     // begin or end at the same moment on each, so one node may briefly look better.
@@ -315,7 +316,6 @@ export class Fitness implements FitnessApi {
       tracer.trace("leader.unfit", { reason: successor.reason, to: successor.to });
       await this.#parts.transfer.request(successor.to).catch(() => undefined);
     }
-    const pauseMs = Math.min(MAX_PAUSE_MS, CHECK_EVERY_MS * 2 ** this.#attempts++);
-    this.#nextAttemptMs = clock.nowMs() + pauseMs;
+    this.#nextAttemptMs = clock.nowMs() + this.#pause.next();
   }
 }

@@ -1,3 +1,4 @@
+import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogIndex, type NodeId, type Term } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
@@ -140,7 +141,7 @@ export class PreferredLeader {
   readonly #healthySinceMs = new Map<NodeId, number>();
   /** The commit index at the previous call of `choose`. */
   #commitIndex = LogIndex(0);
-  #waitMs = HEALTHY_MS;
+  readonly #wait = new DoublingDelay(HEALTHY_MS, LASTING_MS);
   #handedOverMs: number | undefined;
 
   /** Records the end of a handover. If `choose` is called again, it has failed or was undone. */
@@ -150,7 +151,7 @@ export class PreferredLeader {
 
   /** A leader that hands over by itself, as for a planned restart, has not failed. */
   handedBack(nowMs: number): void {
-    if (nowMs - (this.#handedOverMs ?? nowMs) >= LASTING_MS) this.#waitMs = HEALTHY_MS;
+    if (nowMs - (this.#handedOverMs ?? nowMs) >= LASTING_MS) this.#wait.reset();
     this.#handedOverMs = undefined;
   }
 
@@ -167,7 +168,8 @@ export class PreferredLeader {
   ): NodeId | undefined {
     if (this.#handedOverMs !== undefined) {
       const hasLasted = nowMs - this.#handedOverMs >= LASTING_MS;
-      this.#waitMs = hasLasted ? HEALTHY_MS : Math.min(LASTING_MS, 2 * this.#waitMs);
+      if (hasLasted) this.#wait.reset();
+      else this.#wait.next();
       this.#handedOverMs = undefined;
     }
 
@@ -193,7 +195,7 @@ export class PreferredLeader {
     }
 
     const next = better.find(
-      (nodeId) => nowMs - (this.#healthySinceMs.get(nodeId) ?? nowMs) >= this.#waitMs,
+      (nodeId) => nowMs - (this.#healthySinceMs.get(nodeId) ?? nowMs) >= this.#wait.currentMs,
     );
     if (next !== undefined) this.#healthySinceMs.clear();
     return next;

@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { timeText } from "../../../common/event-text.ts";
@@ -38,7 +39,7 @@ export class RecordSource {
   readonly #remote: RemoteLog;
   readonly #state: ReplicaContext["state"];
   readonly #unrepaired: ReplicaContext["unrepaired"];
-  readonly #continuations = new Map<Offset, LogIndex>();
+  readonly #continuations = new LRUCache<Offset, LogIndex>({ max: MAX_CONTINUATIONS });
 
   constructor(context: Context) {
     const { log, compacted, remote, state, unrepaired } = context;
@@ -83,7 +84,7 @@ export class RecordSource {
     const next = this.#remoteContinuation(from);
     if (next !== undefined || part === "remote") {
       const found = await this.#remote.read(from, maxBytes, next);
-      this.#remember(found.nextOffset, LogIndex(found.run.last.index + 1));
+      this.#continuations.set(found.nextOffset, LogIndex(found.run.last.index + 1));
       return found;
     }
 
@@ -91,7 +92,7 @@ export class RecordSource {
     const nextOffset = await this.#log.offsetAfter(run.last.index);
     // The entry left the log meanwhile, so only the compacted log knows where it ended.
     if (run.last.index < this.#log.start.last.index) return this.read(from, maxBytes, upTo);
-    this.#remember(nextOffset, LogIndex(run.last.index + 1));
+    this.#continuations.set(nextOffset, LogIndex(run.last.index + 1));
     return { run, nextOffset };
   }
 
@@ -314,16 +315,6 @@ export class RecordSource {
     const index = this.#continuations.get(from);
     const isOlder = index !== undefined && index <= this.#log.start.last.index;
     return isOlder && this.#usesRemote && this.#remote.holdsEntry(index) ? index : undefined;
-  }
-
-  #remember(nextOffset: Offset, nextIndex: LogIndex): void {
-    this.#continuations.delete(nextOffset);
-    this.#continuations.set(nextOffset, nextIndex);
-    if (this.#continuations.size <= MAX_CONTINUATIONS) return;
-    for (const oldest of this.#continuations.keys()) {
-      this.#continuations.delete(oldest);
-      break;
-    }
   }
 }
 

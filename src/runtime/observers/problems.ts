@@ -35,6 +35,12 @@ export const PROBLEM_KINDS = {
       "stop the writers and copy every data directory; then choose one of the two histories " +
       "(docs/guide/troubleshooting.md#two-histories)",
   },
+  cutKept: {
+    severity: "warning",
+    fix:
+      "save the records that you need (`balsa dump --records` reads such a folder), and then " +
+      "delete it: no retention or compaction erases them",
+  },
   directoryMoved: {
     severity: "critical",
     fix:
@@ -106,8 +112,9 @@ export const PROBLEM_KINDS = {
   remoteForeign: {
     severity: "critical",
     fix:
-      "this cluster is a copy, or has moved: a copy must change nothing there; only if the nodes " +
-      "that the files in that folder name are gone for good, delete the folder",
+      "if this is a copy, leave the remote storage as it is; if the cluster has moved, and its " +
+      "old nodes never start again, delete that folder, after which this cluster deletes the " +
+      "records that it does not need (docs/guide/remote-storage.md#what-goes-wrong)",
   },
   remoteLost: {
     severity: "critical",

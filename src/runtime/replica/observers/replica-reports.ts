@@ -9,6 +9,7 @@ import type { CoreLoop } from "../core-loop.ts";
 import { awaitedKey } from "../features/encryption/encryption.ts";
 import type { Fitness } from "../guards/fitness.ts";
 import { groupStatistics, type ReplicaStatistics, type SourceLogs } from "./gauges.ts";
+import { KeptCuts } from "./kept-cuts.ts";
 import type { KeyIndex } from "../features/key-index/key-index.ts";
 import type { KeyRetirement } from "../features/encryption/key-retirement.ts";
 import type { LogStatus } from "../replica-api.ts";
@@ -57,6 +58,7 @@ export class ReplicaReports {
   readonly #parts: ReplicaParts;
   readonly #tasks: ReplicaTasks;
   readonly #committedAtStart: number;
+  readonly #keptCuts: KeptCuts;
   #isDiskFull = false;
 
   constructor(
@@ -69,6 +71,7 @@ export class ReplicaReports {
     this.#parts = parts;
     this.#tasks = tasks;
     this.#committedAtStart = committedAtStart;
+    this.#keptCuts = new KeptCuts(context);
   }
 
   status(): LogStatus {
@@ -90,6 +93,7 @@ export class ReplicaReports {
       this.#context.policy.managesCluster && this.#context.leader.role === "leader";
     const own = problemsOf({
       conflict: this.conflict,
+      cutKept: this.#keptCuts.problem,
       diskStalled: this.#parts.core.diskStall,
       fileCorrupt: this.#parts.fileRepair.awaited,
       retentionHeld: this.#parts.retention.lastingHold,

@@ -236,6 +236,8 @@ function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
 
 /** A leader must be elected within this many election timeouts after the last fault. */
 const LEADER_DUE_TIMEOUTS = 3;
+/** A node that has just started waits this many election timeouts for a voter that is silent. */
+const SILENT_VOTER_TIMEOUTS = 3;
 /** Without faults, a node resumes reading a paused stream within this time. */
 const LONGEST_PAUSE_MS = 10_000;
 
@@ -248,6 +250,18 @@ function hasHeldBack(trace: RunRecord["trace"], sinceMs: number): boolean {
   );
 }
 
+/** Whether a node has halted for good, and another has started at `sinceMs` or later. */
+function startsBesideDeadNode({ faults = [], trace }: RunRecord, sinceMs: number): boolean {
+  const runsAfter = (nodeId: NodeId, atMs: number): boolean =>
+    trace.some(({ event, node, time }) => event === "node.ready" && node === nodeId && time > atMs);
+  const isForGood = ({ atMs, kind, stopped = [] }: Fault): boolean =>
+    kind === "halt" && stopped.some((nodeId) => !runsAfter(nodeId, atMs));
+  return (
+    faults.some(isForGood) &&
+    trace.some(({ event, time }) => event === "node.started" && time >= sinceMs)
+  );
+}
+
 export const liveness = defineCheck({
   name: "liveness",
   id: "K16 liveness",
@@ -256,7 +270,8 @@ export const liveness = defineCheck({
     "every read that reached a running node was answered, and no stream stays paused.",
   skips: ({ recovery }) =>
     recovery === undefined ? ["the run did not record how the cluster recovered"] : [],
-  check({ faults = [], recovery, timing, trace }, found) {
+  check(record, found) {
+    const { faults = [], recovery, timing, trace } = record;
     if (recovery === undefined) return;
 
     const { healedMs, limitMs } = recovery;
@@ -264,7 +279,11 @@ export const liveness = defineCheck({
     const lateMs = faults.map(({ untilMs = healedMs, lingersMs }) =>
       lingersMs === undefined ? 0 : untilMs + lingersMs - healedMs,
     );
-    const timeouts = LEADER_DUE_TIMEOUTS + (hasHeldBack(trace, healedMs) ? 1 : 0);
+    const silentMs = SILENT_VOTER_TIMEOUTS * (timing?.electionTimeoutMs ?? 0);
+    const timeouts =
+      LEADER_DUE_TIMEOUTS +
+      (hasHeldBack(trace, healedMs) ? 1 : 0) +
+      (startsBesideDeadNode(record, healedMs - silentMs) ? SILENT_VOTER_TIMEOUTS : 0);
     const leaderDueMs =
       timing === undefined
         ? limitMs

@@ -9,11 +9,12 @@ import { shuffled, votersOf } from "./outage.ts";
 /**
  * Sets a majority of the disks back to copies from the same term and start, and starts all nodes
  * together. One other voter, the *keeper*, has every committed entry, so nothing may be lost. That
- * holds only while the keeper stays up, so this is the only kind of fault in its mix.
+ * holds only while the keeper stays up, so this is the only fault of its simulation, and repeats.
  */
 export const MAJORITY_SET_BACK: FaultKind = {
   name: "majority-set-back",
   weight: 1,
+  lasting: true,
   inject: copyMajority,
 };
 
@@ -29,12 +30,15 @@ function copyMajority(injection: FaultInjection): void {
   const copies = hosts.flatMap((host) => copyDisk(simulation, host) ?? []);
   const era = eraOf(simulation);
   const isPossible = others.length >= 2 && copies.length === hosts.length && era !== undefined;
-  if (keeper === undefined || !isPossible) return injection.skip();
+  const repeat = () =>
+    injection.after(randomInteger(random, 20, 600), () => copyMajority(injection));
+  if (keeper === undefined || !isPossible) return repeat();
 
   const tryAgain = (): void => {
-    if (eraOf(simulation) !== era) return;
+    if (eraOf(simulation) !== era) return repeat();
     if (simulation.logs.every((log) => hasAllCommits(simulation, keeper, log))) {
-      return setBack(injection, keeper, copies);
+      setBack(injection, keeper, copies);
+      return repeat();
     }
     injection.after(randomInteger(random, 1, 20), tryAgain);
   };

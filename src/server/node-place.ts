@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import fs from "node:fs/promises";
-import { hostname } from "node:os";
+import os from "node:os";
 import { isLoopback, isWildcardAddress, portOf } from "../common/address.ts";
 import type { NodeOptions } from "../runtime/context.ts";
 import { IDENTITY_FILE, join, pairOf } from "../storage/disk/layout.ts";
@@ -31,7 +31,7 @@ export async function placeOf(options: NodeOptions): Promise<() => Promise<strin
     // The id itself must not leave the machine.
     const machine = createHash("sha256").update(`balsa ${machineId}`).digest("hex").slice(0, 8);
     const address = addresses.filter((one) => !isLoopback(one)).slice(0, 1);
-    return [directory, ...address, `on ${hostname()} (${machine})`].join(" ");
+    return [directory, ...address, `on ${os.hostname()} (${machine})`].join(" ");
   };
 }
 

@@ -1,21 +1,15 @@
 import fs from "node:fs";
-import { tmpdir } from "node:os";
+import os from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { NodeOptions } from "../../src/runtime/context.ts";
 import { placeOf } from "../../src/server/node-place.ts";
 
-const machine = vi.hoisted(() => ({ name: "" }));
-vi.mock("node:os", async (original) => ({
-  ...(await original<object>()),
-  hostname: () => machine.name,
-}));
-
 let root: string;
 let data: string;
 
 beforeEach(() => {
-  root = fs.mkdtempSync(join(tmpdir(), "balsa-place-"));
+  root = fs.mkdtempSync(join(os.tmpdir(), "balsa-place-"));
   data = join(root, "data");
   fs.mkdirSync(data);
   fs.writeFileSync(join(data, "identity.0"), "");
@@ -26,7 +20,7 @@ afterEach(() => {
 });
 
 async function place({ machineId = "", host = "a", peerAddress = "n1.prod.svc:7201" } = {}) {
-  machine.name = host;
+  vi.spyOn(os, "hostname").mockReturnValue(host);
   vi.spyOn(fs.promises, "readFile").mockResolvedValue(machineId);
   const options = { nodeId: "n1", dataDirectory: data, peerAddress, clientAddresses: new Map() };
   return (await placeOf(options as unknown as NodeOptions))();

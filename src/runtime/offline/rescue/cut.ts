@@ -90,7 +90,7 @@ export async function unfinishedCut({ log, place, ports }: OpenedLog): Promise<C
   if (checksum !== String(crc32(json))) {
     throw new FatalError(
       "corruption",
-      `${path} is corrupt; next: rescue the copy that you made of this directory; or delete the ` +
+      `${path} is corrupt; next: rescue a copy of this directory, if you made one; or delete the ` +
         "file, which gives up the newest uploads, trims and settings of this log",
     );
   }

@@ -138,8 +138,9 @@ export class LogRescue {
    * other copies, it first takes its entries from the journal, which the next start deletes.
    */
   async move(from: string, rename: () => Promise<string>): Promise<void> {
-    for (const place of this.#others) {
-      if (place.path === from) await flushJournalEntries(this.#ports, place);
+    for (const place of this.#others.filter(({ path }) => path === from)) {
+      await keepStrandedFrames(this.#ports.fileSystem, place, place.journal.strandedOf(from));
+      await flushJournalEntries(this.#ports, place);
     }
     const to = await rename();
     this.#others = this.#others.map((one) => (one.path === from ? { ...one, path: to } : one));

@@ -184,28 +184,28 @@ export async function createNode<Result>(
   }
 }
 
-/** Describes the values that do not have the effect that their author expects. */
-function* ignoredValuesIn(options: NodeOptions<unknown, Saved>): Generator<string> {
+/** @throws LogError INVALID_ARGUMENT for a value that would not have the effect that is meant */
+function checkValues(options: NodeOptions<unknown, Saved>): void {
   const { client, config, log, onFatal, settings, snapshotEveryBytes } = options;
   for (const [name, value] of Object.entries({ client, settings })) {
     if (value && classOf(value) !== "Object") {
-      yield `ignores ${kindOf(value)} as "${name}". Give a plain object.`;
+      throw invalid(`${name} is ${kindOf(value)}`, "give a plain object");
     }
   }
 
   if (config !== undefined && (settings?.["config"] ?? config) !== config) {
-    yield 'ignores "config", because "settings.config" is given. Give only one.';
-  }
-  if (log !== undefined && typeof log !== "string") {
-    yield `reads ${kindOf(log)} as log: "json". Give ${LOG_FORMATS.join(", ")}, or leave it out.`;
+    throw invalid("config and settings.config differ", "give only one of them");
   }
   if (onFatal !== undefined && typeof onFatal !== "function") {
-    yield `ignores ${kindOf(onFatal)} as "onFatal". Give a function.`;
+    throw invalid(`onFatal is ${kindOf(onFatal)}`, "give a function, or leave it out");
+  }
+  if (Number.isNaN(Number(snapshotEveryBytes ?? 0))) {
+    throw invalid(`snapshotEveryBytes is ${kindOf(snapshotEveryBytes)}`, "give a number of bytes");
   }
 
-  const bytes: unknown = snapshotEveryBytes ?? 0;
-  if (Number.isNaN(Number(bytes))) {
-    yield 'cannot read "snapshotEveryBytes", so the log keeps growing. Give a number of bytes.';
+  if (log !== undefined && typeof log !== "string") {
+    const text = `reads ${kindOf(log)} as log: "json". Give ${LOG_FORMATS.join(", ")}, or none.`;
+    usageWarnings.report("createNode()", "log", () => text);
   }
 }
 
@@ -236,9 +236,7 @@ function checkArgument(options: NodeOptions<unknown, Saved>): void {
   }
 
   usageWarnings.checkOptions("createNode()", options, NODE_OPTIONS);
-  for (const mistake of ignoredValuesIn(options)) {
-    usageWarnings.report("createNode()", mistake, () => mistake);
-  }
+  checkValues(options);
 
   if (typeof options.log === "string" && !LOG_FORMATS.includes(options.log)) {
     throw new LogError("INVALID_ARGUMENT", `log is ${JSON.stringify(options.log)}`, {

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { usageWarnings } from "../../src/client/client-warnings.ts";
+import { createNode } from "../../src/embedding/create-node.ts";
 import { MachineCalls } from "../../src/embedding/machine-calls.ts";
 import { checkMachine } from "../../src/embedding/machine-check.ts";
 
@@ -27,6 +28,17 @@ describe("A state machine in plain JavaScript", () => {
   ])("is refused with %o, which could make its state wrong", (changes, hint) => {
     expect(() => checkMachine({ ...METHODS, ...changes })).toThrow(
       expect.objectContaining({ hint: expect.stringContaining(hint) }),
+    );
+  });
+
+  it.each([
+    [{ snapshotEveryBytes: "64MiB" }, "snapshotEveryBytes is a string"],
+    [{ settings: new Map() }, "settings is"],
+    [{ onFatal: "exit" }, "onFatal is a string"],
+    [{ config: "a.yaml", settings: { config: "b.yaml" } }, "differ"],
+  ])("gets no node with the option %o", async (options, message) => {
+    await expect(createNode({ stateMachine: METHODS, ...options } as never)).rejects.toThrow(
+      message,
     );
   });
 

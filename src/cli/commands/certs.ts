@@ -124,7 +124,7 @@ export const renew = defineCommand({
     "new-authority": { type: "boolean", describe: "Add an authority, and renew nothing yet" },
     "only-authority": { type: "boolean", describe: "Drop the older authorities from ca.crt" },
   },
-  ignores: [
+  refuses: [
     ["name", "with", "new-authority"],
     ["name", "with", "only-authority"],
     ["days", "with", "new-authority"],

@@ -21,6 +21,11 @@ export interface IdentityArguments {
   readonly tokenFile?: string | undefined;
 }
 
+interface TargetArguments {
+  readonly endpoints?: string | undefined;
+  readonly log?: string | undefined;
+}
+
 type Nodes = readonly WireNodeStatus[];
 
 /**
@@ -48,16 +53,14 @@ export class ClusterConnection {
     return new ClusterConnection(this.#args, this.#tokenFiles);
   }
 
-  /** Creates the connection of a command, and warns of flags and variables that have no effect. */
-  static forCommand(args: IdentityArguments): ClusterConnection {
-    // With a mistyped BALSA_ENDPOINTS, the command would silently go to the local cluster.
-    for (const { name, meaning } of variablesIn(process.env)) {
-      if (meaning.type === "unknown" && meaning.isMistyped) {
-        say(`balsa: ${name}: is ignored: ${meaning.message}`);
-      }
-    }
+  /**
+   * Creates the connection of a command.
+   * @throws Failure if a mistake would send it to another cluster or log, or without TLS
+   */
+  static forCommand(args: IdentityArguments & TargetArguments): ClusterConnection {
+    checkVariables(args);
     if (args.tlsKey !== undefined && !(args.tlsCa ?? args.tlsCert ?? process.env["BALSA_TLS_CA"])) {
-      say("warning: --tls-key has no effect without --tls-ca and --tls-cert: TLS is not used");
+      throw invalidValue("--tls-key", "TLS is not used", "add --tls-ca and --tls-cert");
     }
     return new ClusterConnection(args);
   }
@@ -189,5 +192,20 @@ export class ClusterConnection {
         .map(({ clientAddress, nodeId }) => [clientAddress, nodeId]),
     );
     return answer;
+  }
+}
+
+/** Refuses a mistyped variable that should choose the cluster or the log, and names any other. */
+function checkVariables({ endpoints, log }: TargetArguments): void {
+  const given = (flag: string | undefined, name: string) => Boolean(flag ?? process.env[name]);
+  const needed = [
+    ...(given(endpoints, "BALSA_ENDPOINTS") ? [] : ["BALSA_ENDPOINTS", "BALSA_CONTEXT"]),
+    ...(given(log, "BALSA_LOG") ? [] : ["BALSA_LOG"]),
+  ];
+
+  for (const { name, meaning } of variablesIn(process.env)) {
+    if (meaning.type !== "unknown" || meaning.mistyped === undefined) continue;
+    if (needed.includes(meaning.mistyped)) throw invalidValue(name, meaning.message);
+    say(`balsa: ${name}: is ignored: ${meaning.message}`);
   }
 }

@@ -35,7 +35,6 @@ interface UnknownVariable {
   readonly type: "unknown";
   /** The known variable from whose name this one differs by only one or two letters. */
   readonly mistyped: string | undefined;
-  readonly isMistyped: boolean;
   readonly message: string;
 }
 
@@ -72,7 +71,7 @@ function unknown(name: string, value: string): UnknownVariable {
   const guess = near ?? (meant && PREFIX + meant);
   const help = advice ?? (guess && `did you mean ${guess}?`);
   const message = help === undefined ? "unknown variable" : `unknown variable, ${help}`;
-  return { type: "unknown", mistyped: near, isMistyped: near !== undefined, message };
+  return { type: "unknown", mistyped: near, message };
 }
 
 /**

@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { readArguments } from "../../../src/cli/arguments/arguments.ts";
 import { append } from "../../../src/cli/commands/append.ts";
 import { dump } from "../../../src/cli/commands/dump.ts";
@@ -80,10 +80,21 @@ describe("A flag that a command ignores", () => {
     ["queue work q -J -- cat", 128, "--from-json has no effect without --source"],
     ["append -D ; a;b", 128, "--delimiter has no effect with <value>"],
     ["append -w simple --json x", 0, "warning: --write-out has no effect with --json"],
-    ["append --tls-key k x", 0, "warning: --tls-key has no effect without --tls-ca"],
+    ["append --tls-key k x", 3, "add --tls-ca and --tls-cert"],
     ["append -q true", 128, "write -q=true for the setting"],
   ])("is reported: %s", async (line, code, said) => {
     expect(await answerTo(line)).toEqual([code, expect.stringContaining(said)]);
+  });
+
+  it.each([
+    ["BALSA_ENDPOINT", "--endpoints"],
+    ["BALSA_LOGS", "--log"],
+  ])("is refused as the variable %s, unless %s is given", async (name, flag) => {
+    vi.stubEnv(name, "a");
+    onTestFinished(() => void vi.unstubAllEnvs());
+
+    expect(await answerTo("append x")).toEqual([3, expect.stringContaining("did you mean")]);
+    expect(await answerTo(`append ${flag} a x`)).toEqual([0, expect.stringContaining("ignored")]);
   });
 
   it("is reported if the question of `why` names its own node", async () => {

@@ -166,9 +166,9 @@ export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRe
 function wouldLose(names: readonly string[]): LogError {
   const has = (words: RegExp) => names.some((name) => words.test(name));
   let advice = "to store a whole object, append { value: object } with codecs.json()";
-  if (has(/^(sequence|expect|ifOffset|delayMs|runAt)$/i))
+  if (has(/^(sequence|expect|ifOffset|delayMs|runAt)$/i)) {
     advice = "options are the second argument";
-  else if (has(/^createTime$/)) advice = "a createTime is whole milliseconds since 1970";
+  } else if (has(/^createTime$/)) advice = "a createTime is whole milliseconds since 1970";
   else if (has(/^log$/)) advice = "client.log(name) chooses the log";
   return invalid(`a record has no ${fieldsText(names)}`, `${RECORD_HINT}; ${advice}`);
 }

@@ -1,5 +1,5 @@
 import { invalid } from "../common/errors.ts";
-import { nearest } from "../common/nearest.ts";
+import { editDistance, nearest } from "../common/nearest.ts";
 import { classOf, isDate } from "../common/realms.ts";
 import { kindOf } from "./producer/append-arguments.ts";
 
@@ -309,12 +309,19 @@ function refuseMisspelt(
 ): void {
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name)) continue;
-    const meant = synonymOf(name, names)?.[1] ?? nearest(name, Object.keys(names));
+    const meant = synonymOf(name, names)?.[1] ?? nearMissOf(name, names);
     if (meant === undefined || given[meant] !== undefined) continue;
     // These change how long a call tries, and not its result.
     if (meant === "timeoutMs" || meant === "retry") continue;
     throw invalid(`${call} has no option ${quoted([path + name])}`, adviceFor(name, names) ?? "");
   }
+}
+
+/** This is stricter than a suggestion, because `sourceMap` is a word of its own, and no typo. */
+function nearMissOf(name: string, names: AnyNames): string | undefined {
+  const meant = nearest(name, Object.keys(names));
+  if (meant === undefined || meant.startsWith(name)) return meant;
+  return editDistance(name.toLowerCase(), meant.toLowerCase()) <= 2 ? meant : undefined;
 }
 
 /** Options that would decide what a call reads or writes, if the call had them. */

@@ -203,7 +203,10 @@ describe("A named producer", () => {
   it("may repeat the number of an append that failed, unless a later one is written", async () => {
     const producer = named("repeats");
     const append = (sequence: number, nextOffset?: number) =>
-      producer.append({ value: `${sequence}` }, { sequence, expect: { nextOffset } });
+      producer.append(
+        { value: `${sequence}` },
+        { sequence, ...(nextOffset && { expect: { nextOffset } }) },
+      );
     await expect(append(3, 1_000_000)).rejects.toMatchObject({ code: "EXPECTATION_FAILED" });
     expect(await append(3)).toMatchObject({ duplicate: false });
     await expect(append(4, 1_000_000)).rejects.toMatchObject({ code: "EXPECTATION_FAILED" });

@@ -48,8 +48,10 @@ export class JsonRecords {
     const fields = new Map<string, string>();
     const others = new Map<string, string>();
     for (const { name, source } of membersOf(text)) {
-      if (!isStored(name, source)) others.set(name, source);
-      else if (fields.has(name)) throw this.#refusal(`has "${name}" twice`, "keep one of them");
+      if (!isStored(name, source)) {
+        // A field without content loses nothing.
+        if (source !== "null") others.set(name, source);
+      } else if (fields.has(name)) throw this.#refusal(`has "${name}" twice`, "keep one of them");
       else fields.set(name, source);
     }
 

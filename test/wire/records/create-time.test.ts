@@ -23,7 +23,6 @@ describe("The producer's time", () => {
       });
       const json = new JsonRecords();
       const input = json.read(Buffer.from(JSON.stringify(printed)), "line 1")!;
-      expect(json.warning).toBeUndefined();
       expect(decodeRecordBatch(encodeRecordBatch([batchRecordOf(input)]))).toMatchObject([
         { createTime },
       ]);
@@ -31,15 +30,17 @@ describe("The producer's time", () => {
     },
   );
 
-  it.each(['"2026-01-01"', "1.5", "1.7e18", "[]"])(
-    "is left out with a warning if it is %s",
-    (time) => {
-      const json = new JsonRecords();
-      const input = json.read(Buffer.from(`{"value":1,"createTime":${time}}`), "line 1");
-      expect(input).not.toHaveProperty("createTime");
-      expect(json.warning).toContain("whole milliseconds");
-    },
-  );
+  it.each(['"2026-01-01"', "1.5", "1.7e18", "[]"])("is refused if it is %s", (time) => {
+    const line = Buffer.from(`{"value":1,"createTime":${time}}`);
+    expect(() => new JsonRecords().read(line, "line 1")).toThrow(
+      expect.objectContaining({ hint: expect.stringContaining("whole milliseconds") }),
+    );
+  });
+
+  it("is left out if it is null", () => {
+    const input = new JsonRecords().read(Buffer.from('{"value":1,"createTime":null}'), "line 1");
+    expect(input).not.toHaveProperty("createTime");
+  });
 
   it("is refused if it is too large, but stops no reader once an older node has stored it", () => {
     const batch = Buffer.from("0a0b20ffffffffffffffffff01", "hex");

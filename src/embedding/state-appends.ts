@@ -9,6 +9,7 @@ import type { Appendable } from "../client/record.ts";
 import type { Names } from "../client/usage-warnings.ts";
 import { LogError } from "../common/errors.ts";
 import { classOf, isBytes, isMap, isObjectLiteral } from "../common/realms.ts";
+import { copyHeaders } from "../wire/records/header-map.ts";
 import { AppendAdmission } from "./append-admission.ts";
 import { NotAppliedError } from "./not-applied-error.ts";
 import type { StateContext } from "./state-context.ts";
@@ -127,7 +128,7 @@ export class StateAppends<Result> {
 /** Copies a record that is held back, because the caller may reuse its objects and buffers. */
 function copyOf<T>(given: T, depth: number = 2): T {
   if (isBytes(given)) return Buffer.from(given) as T;
-  if (isMap(given)) return new Map(given) as T;
+  if (isMap(given)) return copyHeaders(given) as T;
   if (depth === 0 || typeof given !== "object" || given === null) return given;
   // The record itself may be of the program's own class, whose fields may be getters.
   if (depth === 2 ? classOf(given) !== "Object" : !isObjectLiteral(given)) return given;

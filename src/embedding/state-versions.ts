@@ -2,6 +2,7 @@ import { kindOf } from "../client/producer/append-arguments.ts";
 import type { Appendable, AppendInput, LogRecord } from "../client/record.ts";
 import { invalid } from "../common/errors.ts";
 import { isBytes, isMap } from "../common/realms.ts";
+import { copyHeaders } from "../wire/records/header-map.ts";
 import { isStateVersion, NEEDS_HEADER, parseNeeds } from "../wire/records/state-pieces.ts";
 
 /** The version of a state machine that declares none. */
@@ -37,7 +38,9 @@ export function needingVersion(input: Appendable, needed: number, own: number): 
   const isValue = typeof input === "string" || isBytes(input);
   const record: AppendInput = isValue ? { value: input } : { ...input };
   const given = record.headers ?? {};
-  const headers = new Map<string, string>(isMap(given) ? given : Object.entries(given));
+  const headers = copyHeaders<string, string>(
+    isMap(given) ? given : new Map(Object.entries(given)),
+  );
   return { ...record, headers: headers.set(NEEDS_HEADER, String(needed)) };
 }
 

@@ -37,6 +37,12 @@ export function exactHeaders(
   return [...stored.filter(({ name }) => isSame(name)), ...others.map(encode)];
 }
 
+/** Copies a map together with the stored headers that it carries. */
+export function copyHeaders<K, V>(headers: ReadonlyMap<K, V>): Map<K, V> {
+  const stored = Reflect.get(headers, STORED) as readonly RecordHeader[] | undefined;
+  return stored === undefined ? new Map(headers) : withStored(new Map(headers), stored);
+}
+
 export function headersToStore(headers: ReadonlyMap<string, string>): readonly RecordHeader[] {
   return exactHeaders(headers) ?? [...headers].map(textHeader);
 }

@@ -104,9 +104,14 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
       : parseProcfile(text, procfile).filter(({ command }) => startsNode(command));
 
   const processes: NodeProcess[] = [];
+  const configFiles: string[] = [];
   for (const line of lines) {
     const node = await readNodeStart(line.command, directory)
-      .then((nodeStart) => nodeProcess(line, nodeStart))
+      .then((nodeStart) => {
+        const { environment, words } = nodeStart;
+        configFiles.push(flagsIn(words)["config"] ?? environment["BALSA_CONFIG"] ?? "");
+        return nodeProcess(line, nodeStart);
+      })
       .catch((thrown: unknown) => {
         const { message, hint: next } = reportOf(thrown);
         throw misread(`${line.place}: ${message}`, next);
@@ -122,7 +127,19 @@ export async function readLocalCluster(procfile: string): Promise<LocalCluster> 
     processes.push(node);
   }
 
+  refuseUnreadConfig(configFiles);
   return { directory, processes, isProcfileForeign: isForeign, isBuiltIn: lines === BUILT_IN };
+}
+
+/** Without this, the nodes would start without the user's settings, which may be TLS or rights. */
+function refuseUnreadConfig(configFiles: readonly string[]): void {
+  const named = process.env["BALSA_CONFIG"] ?? "";
+  if (configFiles.some((file) => file.includes(named))) return;
+  throw misread(
+    `BALSA_CONFIG names ${named}, but each node of this cluster has its own configuration file`,
+    "unset it; to use that file, write a Procfile with `n1: balsa start --config FILE`; " +
+      "variables such as BALSA_SEGMENT_BYTES set a value for all nodes",
+  );
 }
 
 /** What the files of a Procfile tell about its cluster without running anything. */

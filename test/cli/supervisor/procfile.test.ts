@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { parseProcfile, readLocalCluster } from "../../../src/cli/supervisor/local-cluster.ts";
 
 describe("the project's Procfile", () => {
@@ -70,5 +70,36 @@ describe("the project's Procfile", () => {
     ["# nothing", "P: it names no process"],
   ])("%j is refused with its line", (text, message) =>
     expect(() => parseProcfile(text, "P")).toThrow(message),
+  );
+});
+
+describe("BALSA_CONFIG", () => {
+  function clusterOf(procfile: string) {
+    const folder = mkdtempSync(join(tmpdir(), "balsa-config-"));
+    onTestFinished(() => {
+      vi.unstubAllEnvs();
+      rmSync(folder, { recursive: true });
+    });
+    for (const name of ["x", "own"]) {
+      writeFileSync(join(folder, `${name}.yaml`), `node: { id: ${name}, data-dir: data }`);
+    }
+    writeFileSync(join(folder, "Procfile"), procfile);
+    vi.stubEnv("BALSA_CONFIG", join(folder, "x.yaml"));
+    vi.spyOn(process, "cwd").mockReturnValueOnce(folder);
+    return readLocalCluster("Procfile");
+  }
+
+  it.each(["web: node server.js", "n1: balsa start --config own.yaml"])(
+    "is refused if no node would read it: %s",
+    async (procfile) => {
+      await expect(clusterOf(procfile)).rejects.toThrow(/^BALSA_CONFIG names .*x\.yaml, but/);
+    },
+  );
+
+  it.each(["n1: balsa start", 'n1: balsa start --config "$BALSA_CONFIG"'])(
+    "configures the node of %s",
+    async (procfile) => {
+      expect((await clusterOf(procfile)).processes).toMatchObject([{ nodeId: "x" }]);
+    },
   );
 });

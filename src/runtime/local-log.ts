@@ -360,15 +360,21 @@ export class LocalLog implements LogApi {
       },
       fetch: (from, request) => this.#fetch(from, request).catch(failCall),
       piece: async (from, request) =>
-        this.replica().fileServer.piece(from, request).catch(failCall),
+        this.#replicaFor(from).fileServer.piece(from, request).catch(failCall),
       snapshotStaged: async () => this.replica().snapshotReceiver.staged(),
       snapshotOffered: async (from, offer) => this.replica().snapshotReceiver.offered(from, offer),
     };
   }
 
+  /** @throws LogError UNAVAILABLE for a removed member, which must get no further records */
+  #replicaFor(peer: NodeId): Replica {
+    if (!this.context.members.wasRemoved(peer)) return this.replica();
+    throw new LogError("UNAVAILABLE", `${peer} is not a member`);
+  }
+
   async #fetch(from: NodeId, request: FetchRequest): Promise<FetchAnswer> {
     const { diskId } = this.validation.ours();
-    const answer = await this.replica().fetch(from, request);
+    const answer = await this.#replicaFor(from).fetch(from, request);
     // The peer attributes the answer to the disk id that this node had when it was asked.
     if (!this.#host.isSilent() && this.validation.ours().diskId === diskId) return answer;
     throw new LogError("UNAVAILABLE", `${this.nodeId} has another disk id now`);

@@ -51,7 +51,7 @@ export async function confirmDeletions(
   const where = isOne ? "" : ` in ${partitions.length} partitions`;
   const has = `log ${topicOf(log.name)} has ${pluralize(offsets, "offset")}${where}`;
   if (!canAsk) {
-    const what = `these settings would delete at once ${[...deletions].join(", and ")}`;
+    const what = `these settings would at once delete ${[...deletions].join(", and ")}`;
     const message = `nothing was changed: the ${has}, and ${what}`;
     throw new Failure(EXIT.invalidValue, "INVALID_ARGUMENT", message, HINT);
   }

@@ -75,7 +75,7 @@ describe.runIf(process.platform === "linux")("on a terminal", () => {
     }
   });
 
-  it("`config set` asks before nodes may delete records, and refuses a script without --yes", async () => {
+  it("`config set` asks before nodes may delete records, and a script needs --yes", async () => {
     await using node = await SingleNode.start();
     await node.balsa(["append", "-k", "account", "opened"]);
     const set = ["config", "set", "cleanup.policy=compact", "--endpoints", node.address];

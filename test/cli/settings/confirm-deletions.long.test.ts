@@ -31,7 +31,7 @@ describe("`config set` in a script", () => {
   it.each([
     "retention.ms=7d",
     "retention.bytes=1GiB",
-    "cleanup.policy=compact min.compaction.lag.ms=1d",
+    "cleanup.policy=compact,delete min.compaction.lag.ms=1d",
   ])("takes %s, which deletes nothing now", async (settings) => {
     expect(await run(`config set --log full ${settings}`)).toMatchObject({ code: 0 });
   });

@@ -2,8 +2,10 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../../../src/common/errors.ts";
 import { randomInteger, seededRandom } from "../../../../src/common/ports.ts";
 import type { Member } from "../../../../src/raft/types.ts";
+import type { LocalLog } from "../../../../src/runtime/local-log.ts";
 import type { LogNode } from "../../../../src/runtime/node.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
+import type { FetchRequest } from "../../../../src/transport/peer-transport.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
 import { byTier, rounds, SEED } from "../../../support/seed.ts";
 
@@ -126,6 +128,32 @@ async function turbulence(seed: number): Promise<void> {
 describe("a cluster whose members change", () => {
   it("keeps what it acknowledged while nodes fail, for many random changes", async () => {
     for (let seed = SEED; seed < SEED + byTier(2, rounds(6)); seed++) await turbulence(seed);
+  });
+
+  it("gives no entry to a removed node that a member which is down has listed", async () => {
+    const cluster = await SmallCluster.started(5, {}, { nodes: 4 });
+    await cluster.append("k", "before");
+    const leader = await cluster.leader();
+    const [down = "", removed = "", third = ""] = ALL.filter((one) => one !== leader.nodeId);
+    cluster.simulation.kill(cluster.host(down));
+    await change(
+      cluster,
+      ALL.filter((one) => one !== removed),
+    );
+    await cluster.append("k", "after");
+
+    const { context, peerHandler } = leader.defaultLog as LocalLog;
+    expect(context.members.isMember(removed)).toBe(true);
+    const entry = { index: 1, term: 1, chain: 0 } as FetchRequest;
+    const piece = { file: { kind: "manifest" }, position: 0 } as const;
+    const askAs = (peer: string) =>
+      cluster.result(
+        Promise.allSettled([peerHandler.fetch(peer, entry), peerHandler.piece(peer, piece)]),
+      );
+
+    const refused = { reason: { message: `${removed} is not a member` } };
+    expect(await askAs(removed)).toMatchObject([refused, refused]);
+    expect(await askAs(third)).toMatchObject([{ status: "fulfilled" }, { status: "fulfilled" }]);
   });
 
   it("continues after it removed its leader, which ends and can be added again", async () => {

@@ -51,6 +51,21 @@ export function partitionOf(logName: string): PartitionRef {
   return { topic: logName.slice(0, at), partition: Number(logName.slice(at + 1)) };
 }
 
+/** Returns the logs with names that readers accept: `orders@0` if there is an `orders@1`. */
+export function withExactNames<Log extends { readonly name: string }>(logs: readonly Log[]): Log[] {
+  const names = new Set(logs.map(({ name }) => name));
+  return logs.map((log) =>
+    names.has(partitionName(log.name, 1)) ? { ...log, name: exactName(log.name) } : log,
+  );
+}
+
+/** Undoes {@link withExactNames}. */
+export function withStoredNames<Log extends { readonly name: string }>(
+  logs: readonly Log[],
+): Log[] {
+  return logs.map((log) => ({ ...log, name: storedName(log.name) }));
+}
+
 /** Returns the logs of a topic, in the order of their partitions. */
 export function partitionsOf<Log extends { readonly name: string }>(
   logs: readonly Log[],
@@ -63,7 +78,7 @@ export function partitionsOf<Log extends { readonly name: string }>(
 }
 
 /** The verb in the warning that a call uses only partition 0. See {@link usesOnlyFirst}. */
-export type PartitionUse = "reads" | "writes to" | "concerns";
+export type PartitionUse = "writes to" | "concerns";
 
 /**
  * Returns the warning for a call that uses only partition 0. The text lacks its subject, so the
@@ -80,8 +95,9 @@ export function usesOnlyFirst(topic: string, partitions: number, use: PartitionU
 
 /** Returns the error for a read that names a topic, and would get only partition 0. */
 export function needsPartition(topic: string, partitions: number): LogError {
+  const last = partitionName(topic, partitions - 1);
   return invalid(
     `the log ${topic} has ${partitions} partitions, and a reader gets only one`,
-    `read each of ${exactName(topic)} to ${partitionName(topic, partitions - 1)}`,
+    `read each by its own name: ${exactName(topic)} ${partitions === 2 ? "and" : "to"} ${last}`,
   );
 }

@@ -1,5 +1,5 @@
 import { setImmediate as realImmediate } from "node:timers";
-import type { Clock, Random, Scheduler } from "./ports.ts";
+import type { Cancel, Clock, Random, Scheduler } from "./ports.ts";
 
 /** The machine's clocks. Decisions use the monotonic one, and timestamps the wall clock. */
 export const systemClock: Clock = {
@@ -10,13 +10,26 @@ export const systemClock: Clock = {
 /** Longest delay of `setTimeout`; Node runs a timer with a longer one at once. */
 const MAX_DELAY_MS = 0x7fff_ffff;
 
+/** Starts a timer of any length, as a chain of timers if it is too long for one. */
+function startTimer(delayMs: number, run: () => void, keepsAlive: boolean): Cancel {
+  let timer: ReturnType<typeof setTimeout>;
+  const wait = (leftMs: number): void => {
+    // Node rounds a delay down, so whoever waits for a deadline would need a second timer.
+    timer =
+      leftMs > MAX_DELAY_MS
+        ? setTimeout(() => wait(leftMs - MAX_DELAY_MS), MAX_DELAY_MS)
+        : setTimeout(run, Math.ceil(leftMs));
+    // Under jsdom, a timer is a number and has no `unref`.
+    if (!keepsAlive) timer.unref?.();
+  };
+
+  wait(delayMs);
+  return () => clearTimeout(timer);
+}
+
 /** The event loop's own timers. */
 export const systemScheduler: Scheduler = {
-  after(delayMs, run) {
-    // Node rounds a delay down, so whoever waits for a deadline would need a second timer.
-    const timer = setTimeout(run, Math.min(Math.ceil(delayMs), MAX_DELAY_MS));
-    return () => clearTimeout(timer);
-  },
+  after: (delayMs, run) => startTimer(delayMs, run, true),
   defer: inNextTurn,
 };
 
@@ -39,12 +52,7 @@ export function inNextTick(run: () => void): void {
 /** Timers that do not keep the process alive. */
 export const backgroundScheduler: Scheduler = {
   ...systemScheduler,
-  after(delayMs, run) {
-    const timer = setTimeout(run, Math.min(Math.ceil(delayMs), MAX_DELAY_MS));
-    // Under jsdom, a timer is a number and has no `unref`.
-    timer.unref?.();
-    return () => clearTimeout(timer);
-  },
+  after: (delayMs, run) => startTimer(delayMs, run, false),
 };
 
 /**

@@ -7,6 +7,7 @@ import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
+import { partitionsBeside } from "./logs.ts";
 import {
   frameBytes,
   offsetAfterFrames,
@@ -18,10 +19,11 @@ import {
 
 /** Handles `Get`: returns the newest record of a key. */
 export async function getKey(
-  { log, keyReads, metrics }: ServiceContext,
+  context: ServiceContext,
   { key, consistency, minHighWatermark: bound }: GetRequest,
   signal: AbortSignal,
 ): Promise<GetResponse> {
+  const { log, keyReads, metrics } = context;
   const minHighWatermark = bound as Offset | undefined;
   const options = { signal, minHighWatermark };
   const found = await readNewest(
@@ -36,7 +38,7 @@ export async function getKey(
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
   const leader = consistency === "CONSISTENCY_LOCAL" ? undefined : leaderOf(log);
-  return { record, highWatermark, leader };
+  return { record, highWatermark, leader, partitions: partitionsBeside(context) };
 }
 
 /** Returns the size of the record in an answer to `Get`. */

@@ -1,6 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
+import { startsWith } from "../runtime/replica/features/compaction/ordered-keys.ts";
 import { bytesOfRun } from "../runtime/replica/reads/record-source.ts";
 import type { LastOfKeyResponse } from "../wire/messages/log-messages.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
@@ -9,10 +10,7 @@ import type { ServiceContext } from "./context.ts";
 
 /** The most offsets that one call of {@link lastOfKey} takes from the key index. */
 const MAX_INDEXED = 4096;
-/**
- * One call of {@link lastOfKey} stops reading the log after this many bytes, so that it does not
- * time out.
- */
+/** One search stops reading the log after this many bytes, so that its call does not time out. */
 const STEP_BYTES = 2 << 20;
 /** The bytes that are searched in one turn of the event loop. */
 const READ_BYTES = 64 << 10;
@@ -22,11 +20,13 @@ const READ_BYTES = 64 << 10;
  */
 const FIRST_RANGE = 8;
 
-/** The offsets of a key's records, highest first. The backward search has reached `from`. */
+/** The offsets of the wanted records, highest first. The backward search has reached `from`. */
 interface Found {
   readonly offsets: readonly number[];
   readonly from: number;
 }
+
+type KeyTest = (key: Uint8Array | undefined) => boolean;
 
 /**
  * Searches backwards from `before` for `count` records of a key, and stops after a limited amount
@@ -40,35 +40,67 @@ export async function lastOfKey(
   before: number,
   signal: AbortSignal,
 ): Promise<LastOfKeyResponse> {
-  const { keyIndex, reader } = context.log.replica();
-  const search = new BackwardSearch(context, key, signal);
+  const { keyIndex } = context.log.replica();
+  const isWanted: KeyTest = (found) => found !== undefined && Buffer.compare(found, key) === 0;
+  const search = new BackwardSearch(context, isWanted, signal);
   const indexedTo = keyIndex.isOn ? keyIndex.position : 0;
   const found =
     before <= indexedTo
-      ? await search.inIndex(count, before)
+      ? await search.inIndex(key, count, before)
       : await search.inLog(count, indexedTo, before);
+  return responseOf(context, found, count);
+}
+
+/**
+ * Works like {@link lastOfKey} for all records, or for those whose key begins with `prefix`.
+ * @param before an offset that is at most the high watermark
+ */
+export async function lastRecords(
+  context: ServiceContext,
+  prefix: Uint8Array | undefined,
+  count: number,
+  before: number,
+  signal: AbortSignal,
+): Promise<LastOfKeyResponse> {
+  const { reader } = context.log.replica();
+  const { compactedTo = 0, logStartOffset } = await reader.offsets("local", { signal });
+
+  // After the compacted part, each offset has a record, so nothing needs to be read.
+  const from = Math.max(before - count, compactedTo, logStartOffset);
+  if (prefix === undefined && from < before) {
+    return { count: before - from, firstOffset: from, searchedFrom: from };
+  }
+
+  const isWanted: KeyTest = (key) =>
+    prefix === undefined || (key !== undefined && startsWith(key, prefix));
+  const found = await new BackwardSearch(context, isWanted, signal).inLog(count, 0, before);
+  return responseOf(context, found, count);
+}
+
+function responseOf({ log }: ServiceContext, found: Found, count: number): LastOfKeyResponse {
+  const { reader } = log.replica();
   const offsets = found.offsets.filter((offset) => offset >= reader.logStartOffset).slice(0, count);
   return { count: offsets.length, firstOffset: offsets.at(-1), searchedFrom: found.from };
 }
 
 class BackwardSearch {
   readonly #context: ServiceContext;
-  readonly #key: Uint8Array;
+  readonly #isWanted: KeyTest;
   readonly #signal: AbortSignal;
   #readBytes = 0;
 
-  constructor(context: ServiceContext, key: Uint8Array, signal: AbortSignal) {
+  constructor(context: ServiceContext, isWanted: KeyTest, signal: AbortSignal) {
     this.#context = context;
-    this.#key = key;
+    this.#isWanted = isWanted;
     this.#signal = signal;
   }
 
-  async inIndex(count: number, before: number): Promise<Found> {
+  async inIndex(key: Uint8Array, count: number, before: number): Promise<Found> {
     const { keyIndex } = this.#context.log.replica();
     const limit = Math.min(count, MAX_INDEXED);
     const options = { signal: this.#signal };
     try {
-      const offsets = await keyIndex.offsetsBefore(this.#key, before as Offset, limit, options);
+      const offsets = await keyIndex.offsetsBefore(key, before as Offset, limit, options);
       return { offsets, from: offsets.length < limit ? 0 : (offsets.at(-1) ?? before) };
     } catch (thrown) {
       // The node is rebuilding a file of the key index, so the search reads the log instead.
@@ -111,14 +143,13 @@ class BackwardSearch {
 
       for (const frame of iterateFrames(page.bytes)) {
         const { baseOffset, recordCount, type } = frame.header;
-        if (type !== "data" || baseOffset >= to) continue;
+        if (baseOffset >= to) return { offsets: offsets.reverse(), from: first };
+        if (type !== "data") continue;
         first = Math.min(first, baseOffset);
         for (const [number, { key }] of splitBatch(payloadOf(frame)).entries()) {
           const offset = baseOffset + number;
           const isNew = offset < to && (at === from || offset >= at);
-          if (isNew && key !== undefined && Buffer.compare(key, this.#key) === 0) {
-            offsets.push(offset);
-          }
+          if (isNew && this.#isWanted(key)) offsets.push(offset);
         }
         at = Math.max(at, baseOffset + recordCount);
       }

@@ -12,7 +12,12 @@ import {
   sequenceOf,
 } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
-import { partitionOf, partitionsOf } from "../common/partition-name.ts";
+import {
+  namesOnePartition,
+  partitionName,
+  partitionOf,
+  partitionsOf,
+} from "../common/partition-name.ts";
 import { Scope, sleep } from "../common/scope.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type {
@@ -141,6 +146,17 @@ export async function countPartitions(node: NodeApi, topic: string): Promise<num
   return partitionsOf(await namedLogs(node, "local"), topic).filter(
     (log) => listed.has(log.id) || node.named(log.name) !== undefined,
   ).length;
+}
+
+/**
+ * Returns the number of partitions if the log is the first of several. Answers to readers carry it,
+ * so that a reader of the topic's bare name also learns of partitions that are added later.
+ */
+export function partitionsBeside({ log, node }: ServiceContext): number | undefined {
+  if (log.name === DEFAULT_LOG.name || namesOnePartition(log.name)) return undefined;
+  let count = 1;
+  while (node.named(partitionName(log.name, count)) !== undefined) count++;
+  return count > 1 ? count : undefined;
 }
 
 /**

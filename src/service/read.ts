@@ -25,7 +25,8 @@ import type {
   TailResponse,
 } from "../wire/messages/log-messages.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./context.ts";
-import { lastOfKey } from "./last-of-key.ts";
+import { lastOfKey, lastRecords } from "./last-of-key.ts";
+import { partitionsBeside } from "./logs.ts";
 import type { ReaderShare } from "./reader-budget.ts";
 
 export const NO_FRAMES = new Uint8Array(0);
@@ -80,39 +81,29 @@ export async function readPage(
 }
 
 async function readOnce(
-  { log, metrics, readers }: ServiceContext,
+  context: ServiceContext,
   request: ReadRequest,
   signal: AbortSignal,
   share: ReaderShare,
 ): Promise<SizedResponse<ReadResponse>> {
+  const { log, metrics, readers } = context;
   const consistency = readConsistency(request.consistency);
-  let from = request.fromOffset as Offset;
+  const from = request.fromOffset as Offset;
   // Each answer costs its caller a round trip, so it keeps its size while memory is scarce.
   const maxBytes = readBytes(request.maxBytes);
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
 
   const { reader } = log.replica();
   const options = { signal, minHighWatermark, takeTurn: () => readers.beginRead(share) };
-  const readFrom = async (wanted: Consistency): Promise<ReadAnswer> => {
-    try {
-      return await reader.read(from, maxBytes, wanted, options);
-    } catch (thrown) {
-      const { code, logStartOffset = 0 } = LogError.from(thrown);
-      if (!request.skipTrimmed || code !== "OFFSET_TRIMMED" || logStartOffset <= from) throw thrown;
-      readers.endRead(share);
-      from = reader.logStartOffset;
-      // The first attempt has already waited until this node is up to date.
-      return readFrom("local");
-    }
-  };
-  const answer = await readFrom(consistency);
+  const answer = await reader.read(from, maxBytes, consistency, options);
   share.holdRead(answer.run.byteLength);
   readers.endRead(share);
 
   const { maxRecords } = request;
   const fastestAt =
     maxRecords === undefined ? undefined : consistency === "local" ? "" : leaderOf(log);
-  const empty = { ...endsOf(answer), records: [], frames: NO_FRAMES, fastestAt };
+  const partitions = partitionsBeside(context);
+  const empty = { ...endsOf(answer), records: [], frames: NO_FRAMES, fastestAt, partitions };
   if (answer.run.byteLength === 0) {
     return { response: { ...empty, nextOffset: answer.nextOffset ?? from }, bytes: 0 };
   }
@@ -180,7 +171,7 @@ export async function findAppends(
 
 /**
  * Handles `Offsets`: returns the start and end of the log. On request, it also finds the offset at
- * a time, and the newest records of a key.
+ * a time, and the newest records.
  */
 export async function offsets(
   context: ServiceContext,
@@ -191,14 +182,20 @@ export async function offsets(
   const minHighWatermark = request.minHighWatermark as Offset | undefined;
   const { queues, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
-  const { logStartOffset, highWatermark, term, compactedTo = 0 } = ends;
+  const { logStartOffset, highWatermark, term } = ends;
 
-  let answer: OffsetsResponse = { logStartOffset, highWatermark, term, compactedTo };
+  let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
   if (request.withTime === true) answer = { ...answer, nowMs: queues.logTimeMs() };
   if (request.lastOfKey) {
     const { key, count, beforeOffset = highWatermark } = request.lastOfKey;
     const before = Math.min(beforeOffset, highWatermark);
     answer = { ...answer, lastOfKey: await lastOfKey(context, key, count, before, signal) };
+  }
+  if (request.lastRecords) {
+    const { keyPrefix, count, beforeOffset = highWatermark } = request.lastRecords;
+    const before = Math.min(beforeOffset, highWatermark);
+    const found = await lastRecords(context, keyPrefix, count, before, signal);
+    answer = { ...answer, lastRecords: found };
   }
   if (request.atTimestamp === undefined) return answer;
 

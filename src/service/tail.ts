@@ -7,11 +7,12 @@ import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { accept, type ServerStream } from "../wire/call-network.ts";
 import type { TailRequest, TailResponse } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { bytesForRecords, overtaken } from "../wire/read-from.ts";
-import { iterateFrames, recordBytesIn } from "../wire/records/frame-records.ts";
+import { bytesForRecords } from "../wire/read-from.ts";
+import { recordBytesIn } from "../wire/records/frame-records.ts";
 import type { ServiceContext } from "./context.ts";
 import type { KeySubscription } from "./key-dispatcher.ts";
 import { KeyHistoryTail, KeySelection } from "./keys.ts";
+import { partitionsBeside } from "./logs.ts";
 import {
   endsOf,
   frameBytes,
@@ -23,6 +24,7 @@ import {
   recordPages,
 } from "./read.ts";
 import type { ReaderShare } from "./reader-budget.ts";
+import { WholeRead } from "./whole-read.ts";
 
 type TailCall = ServerStream<TailResponse>;
 
@@ -64,7 +66,7 @@ async function pump(
     // A `for await` loop would keep the last message in memory while it waits for the next.
     for (;;) {
       let next: TailMessage | undefined = (await messages.next()).value as TailMessage;
-      await writer.write(next.message, next.bytes);
+      await writer.write({ ...next.message, partitions: partitionsBeside(context) }, next.bytes);
       next = undefined;
     }
   } finally {
@@ -109,9 +111,8 @@ export async function* tailMessages(
   const askedBytes = readBytes(request.maxBytes);
   const pageBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
   const reader = context.calls.reader(signal, position);
-  // A reader of the newest records goes on past its end if a key has a newer record there.
-  const end = (request.newestOnly === true ? undefined : request.toOffset) || Infinity;
-  const search = searcher(replica.reader, selection, whole, end, signal);
+  const end = whole?.end ?? Infinity;
+  const search = searcher(replica.reader, selection, whole, signal);
   const read: typeof search =
     history === undefined
       ? search
@@ -181,53 +182,14 @@ export async function* tailMessages(
   }
 }
 
-/** Keeps a read up to an end from missing a record that the log had when the read began. */
-class WholeRead {
-  readonly #end: number;
-  readonly #asOf: number;
-  readonly #release: () => void;
-
-  static of(reader: ReadApi, request: TailRequest, highWatermark: number): WholeRead | undefined {
-    if (request.asOf === undefined) return undefined;
-    const asOf = request.asOf || highWatermark;
-    const end = request.toOffset || asOf;
-    return new WholeRead(reader, end, Math.max(asOf, end));
-  }
-
-  private constructor(reader: ReadApi, end: number, asOf: number) {
-    this.#end = end;
-    this.#asOf = asOf;
-    this.#release = reader.delayCompaction(asOf);
-  }
-
-  reached(position: number): void {
-    if (position >= this.#end) this.#release();
-  }
-
-  /** @throws LogError OFFSET_TRIMMED if the answer has a gap that a later compaction may have made */
-  check(answer: ReadAnswer, from: number): void {
-    if ((answer.compactedTo ?? 0) <= this.#asOf) return;
-    let position = from;
-    for (const { header } of iterateFrames(frameBytes(answer))) {
-      if (header.baseOffset > position) break;
-      position = Math.max(position, header.baseOffset + header.recordCount);
-    }
-    if (position < Math.min(this.#end, answer.nextOffset ?? position)) throw overtaken(from);
-  }
-
-  [Symbol.dispose](): void {
-    this.#release();
-  }
-}
-
-/** Returns the function that reads for a tail. It reads about as much as is left before `end`. */
+/** Returns the function that reads for a tail. It reads about as much as the tail has left. */
 function searcher(
   reader: ReadApi,
   selection: KeySelection | undefined,
   whole: WholeRead | undefined,
-  end: number,
   signal: AbortSignal,
 ): (at: Offset, maxBytes: number) => Promise<ReadAnswer> {
+  const end = whole?.end ?? Infinity;
   let recordBytes: number | undefined;
   return async (at, maxBytes) => {
     const from = selection?.skip(at) ?? at;

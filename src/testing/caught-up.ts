@@ -5,7 +5,7 @@ import type { Client } from "../client/log-client.ts";
 import { type Names, rejectUnknownOptions } from "../client/usage-warnings.ts";
 import { LogError } from "../common/errors.ts";
 import { coversLog } from "../common/moments.ts";
-import { exactName } from "../common/partition-name.ts";
+import { exactName, withStoredNames } from "../common/partition-name.ts";
 import type { StateCallOptions } from "../embedding/state-machine.ts";
 import { checkDuration, DEFAULT_TIMEOUT_MS, withLog } from "./arguments.ts";
 import { checkLogExists } from "./failpoints.ts";
@@ -147,7 +147,7 @@ async function confirmLogs(
   call: StateCallOptions,
 ): Promise<void> {
   // The list is a linearizable read of the default log, and of each log that answers quickly.
-  const all = await client.logs.list(call);
+  const all = withStoredNames(await client.logs.list(call));
   const names = all.map(({ name }) => name);
   if (log !== undefined) checkLogExists(log, names);
 

@@ -9,13 +9,6 @@ export type ReadFrom =
   | { readonly last: number }
   | { readonly timestamp: number };
 
-/** The flags `-N` count offsets, as those of kcat do, whereas a program's `last` counts records. */
-export const IN_OFFSETS = Symbol("inOffsets");
-
-export function lastOffsets(last: number): { readonly last: number } {
-  return Object.defineProperty({ last }, IN_OFFSETS, { value: true });
-}
-
 /** Where a read ends: before an offset, or before the first record at or after a time. */
 export type ReadUntil = { readonly offset: number } | { readonly timestamp: number };
 
@@ -38,17 +31,13 @@ export function lostBeginning(logStartOffset: number, wayOut: string): LogError 
  * again after that end may have lost its record before it.
  */
 export function overtaken(offset: number): LogError {
-  return new LogError(
-    "OFFSET_TRIMMED",
-    "a compaction has overtaken the read, so keys may be missing",
-    {
-      hint: `a new read from offset ${offset} to the end has their newer records`,
-    },
-  );
+  const message = "a compaction has overtaken the read, so keys may be missing";
+  const hint = `read again, or go on with a new read from offset ${offset} to the new end`;
+  return new LogError("OFFSET_TRIMMED", message, { hint });
 }
 
 /**
- * Sends one request that searches backward from the offset `before` for a key's newest `count`
+ * Sends one request that searches backward from the offset `before` for the newest `count`
  * records. A request may cover only a part of the log, so a search may need several steps.
  */
 type SearchStep = (
@@ -56,9 +45,7 @@ type SearchStep = (
   before: number,
 ) => Promise<LastOfKeyResponse & { readonly logStartOffset: number }>;
 
-/**
- * Returns the offset at which a read must start to get a key's last `count` records before `end`.
- */
+/** Returns the offset at which a read must start to get the last `count` records before `end`. */
 export async function startOfLast(count: number, end: number, step: SearchStep): Promise<number> {
   let start = end;
   for (let left = count, before = end; left > 0; ) {
@@ -96,7 +83,7 @@ export function readFromIn(text: string): ReadFrom | undefined {
   if (Number.isSafeInteger(number)) {
     if (sign === "@") return { timestamp: number < LEAST_MS ? number * 1000 : number };
     if (sign === "") return { offset: number };
-    return number === 0 ? "end" : lastOffsets(number);
+    return number === 0 ? "end" : { last: number };
   }
   const timestamp = /^@\d{4}-/.test(text) ? Date.parse(text.slice(1)) : Number.NaN;
   return timestamp >= 0 && !hasImpossibleDay(text) ? { timestamp } : undefined;

@@ -56,7 +56,7 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
   ["tail -n -1", 3, '-n: "-1" is not a whole number'],
   ["tail -o -5x", 3, '-o: "-5x" is not a valid position'],
   ["tail -o @yesterday", 3, '-o: "@yesterday" can mean more than one time'],
-  ["tail --last 5 --key-prefix a", 3, "--last: it cannot count the records of a prefix"],
+  ["tail --last 5 -o start", 3, "--last: -o also says where to begin"],
   ["tail -w jsn", 3, '-w: "jsn" is none of table, json, ndjson, simple'],
   ["append --rate fast", 3, '--rate: "fast" is not a whole number'],
   ["append --timeout 5", 3, '--timeout: "5" is not a duration such as 250ms, 5s'],

@@ -161,7 +161,7 @@ describe("balsa tail without a key", () => {
   const lines = (from: number, to: number) =>
     Array.from({ length: to - from }, (_, at) => `${from + at}\n`).join("");
 
-  it("counts the records of a compacted log, except with -o", async () => {
+  it("counts the records of a compacted log", async () => {
     const { balsa, log, post } = await newLog({ cleanupPolicy: "compact" });
     await post("", lines(0, 20));
     await post("key=a", lines(20, 100));
@@ -172,7 +172,8 @@ describe("balsa tail without a key", () => {
     expect((await balsa("tail --last 3 -u 50")).stdout).toBe(lines(17, 20));
     expect((await balsa("tail -u 13")).stdout).toBe(lines(11, 13));
     expect((await balsa("tail -n 2")).stdout).toBe(lines(11, 13));
-    expect((await balsa("tail -e -o -10")).stdout).toBe("99\n");
+    expect((await balsa("tail -e -o -10")).stdout).toBe(`${lines(11, 20)}99\n`);
+    expect((await balsa("tail -e --last 3 --key-prefix a")).stdout).toBe("99\n");
   });
 
   it("prints any number of the newest records, or all that the log has", async () => {

@@ -1,11 +1,14 @@
 // Compactions overtake the readers of these tests, and remove records that they have yet to read.
-import { describe, expect, it } from "vitest";
-import { codecs } from "../../src/index.ts";
+import { describe, expect, it, vi } from "vitest";
+import { deferred } from "../../src/common/promises.ts";
+import { codecs, type TailOptions } from "../../src/index.ts";
 import { startFaultRig } from "./fault-rig.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${at}`);
 /** An answer holds only a few such values. */
 const LARGE = "x".repeat(100_000);
+
+const OVERTAKEN = { code: "OFFSET_TRIMMED", message: expect.stringMatching("has overtaken") };
 
 async function start() {
   const { caller, cluster, orders, simulation } = await startFaultRig();
@@ -43,14 +46,94 @@ describe("A read of a whole compacted log", () => {
     expect(records.map(({ key }) => key)).toEqual(KEYS);
   });
 
-  it("ends although compactions overtake it again and again", async () => {
+  it("fails if compactions overtake it again and again", async () => {
     const { beforeRead, cluster, orders, reader } = await start();
     beforeRead((request) => (request < 20 ? KEYS.slice(-15) : []));
 
-    await cluster.result(reader.read(0, Infinity));
+    await expect(cluster.result(reader.read(0, Infinity))).rejects.toMatchObject(OVERTAKEN);
 
     const { highWatermark } = await cluster.result(orders.offsets());
     expect((highWatermark - KEYS.length) / 15).toBeLessThan(15);
+  });
+});
+
+describe("A tail up to an end, whose keys are written again while it stalls", () => {
+  const OFTEN = { snapshotMaxIntervalMs: 1000, minCleanableDirtyRatio: 0 };
+
+  async function stalledExport(options: TailOptions = {}, hiddenFields = {}) {
+    const { caller, cluster, orders, simulation } = await startFaultRig();
+    const put = (keys: readonly string[]) =>
+      cluster.result(orders.producer().appendBatch(keys.map((key) => ({ key, value: "v" }))));
+    await put(KEYS);
+    const { host, connect } = caller("n1");
+    const log = (await cluster.result(connect())).log("orders");
+    const wait = async (seconds: number) => {
+      for (let left = seconds; left > 0; left -= 5) await cluster.result(host.sleep(5000));
+    };
+
+    const { handlers } = simulation.hosts[0].service;
+    const { Tail } = handlers;
+    handlers.Tail = (request, call) => Tail({ ...request, ...hiddenFields }, call);
+
+    const { reader } = simulation.hosts[0].node.named("orders").replica();
+    const read = reader.read.bind(reader);
+    const [stalled, resumed] = [deferred<void>(), deferred<void>()];
+    vi.spyOn(reader, "read").mockImplementationOnce(async (...args) => {
+      stalled.resolve();
+      await resumed.promise;
+      return read(...args);
+    });
+
+    const keys: unknown[] = [];
+    const load = async () => {
+      for await (const { key } of log.tail({ to: "end", ...options })) keys.push(key);
+    };
+    const loading = load().catch((thrown: unknown) => thrown);
+    await cluster.result(stalled.promise);
+    await put(KEYS.slice(-3));
+
+    const resume = async () => {
+      resumed.resolve();
+      return (await cluster.result(loading)) ?? keys;
+    };
+    return { cluster, log, orders, resume, wait };
+  }
+
+  it("gets every key, because a compaction waits until it has ended", async () => {
+    const { cluster, log, orders, resume, wait } = await stalledExport();
+    await cluster.result(orders.admin.changeSettings(OFTEN));
+    await wait(30);
+
+    expect(await resume()).toEqual(KEYS);
+
+    await wait(15);
+    const left = await cluster.result(log.read(27, 1, { consistency: "local" }));
+    expect(left).toMatchObject([{ offset: 30 }]);
+  });
+
+  it("fails if it stalls for longer than a compaction waits", async () => {
+    const { cluster, orders, resume, wait } = await stalledExport();
+    await cluster.result(orders.admin.changeSettings(OFTEN));
+    await wait(640);
+
+    expect(await resume()).toMatchObject(OVERTAKEN);
+  });
+
+  it.each<TailOptions>([{}, { to: 30 }, { keyPrefix: "k" }, { onTrimmed: "skip-to-start" }])(
+    "fails after a purge, which does not wait (%j)",
+    async (options) => {
+      const { cluster, orders, resume } = await stalledExport(options);
+      await cluster.result(orders.admin.triggerSnapshot());
+
+      expect(await resume()).toMatchObject(OVERTAKEN);
+    },
+  );
+
+  it("fails also if the node does not know of its end", async () => {
+    const { cluster, orders, resume } = await stalledExport({}, { asOf: undefined });
+    await cluster.result(orders.admin.triggerSnapshot());
+
+    expect(await resume()).toMatchObject(OVERTAKEN);
   });
 });
 

@@ -96,6 +96,36 @@ it('A read from "start" goes on when a trim overtakes it', async () => {
   expect(await cluster.result(reader.read("start"))).toMatchObject([{ offset: 2 }]);
 });
 
+describe("The page at the end, beside changes that are faster than a request", () => {
+  async function pageBeside(change: (rig: Awaited<ReturnType<typeof startReader>>) => unknown) {
+    const rig = await startReader();
+    await rig.append(recordsWith([100, 101, 102, 1, 2, 3]));
+    const { Read } = rig.handlers;
+    rig.handlers.Read = async (...args) => {
+      await rig.orders.producer().appendBatch(recordsWith([1, 2, 3]));
+      await change(rig);
+      // Without this hint, the client opens no stream, so each request comes here.
+      return { ...(await Read(...args)), fastestAt: undefined };
+    };
+    return async (count: number) =>
+      (await rig.cluster.result(rig.reader.read("end", count, backward))).map(({ key }) => key);
+  }
+
+  it("has the newest records of a compacted log", async () => {
+    const keysOf = await pageBeside(({ orders }) => orders.admin.triggerSnapshot());
+    expect(await keysOf(1)).toEqual(["3"]);
+    expect(await keysOf(5)).toEqual(["3", "2", "1", "102", "101"]);
+  });
+
+  it("has the newest records of a trimmed log", async () => {
+    const keysOf = await pageBeside(async ({ orders }) =>
+      orders.admin.trim((await orders.offsets()).highWatermark - 3),
+    );
+    expect(await keysOf(2)).toEqual(["3", "2"]);
+    expect(await keysOf(5)).toEqual(["3", "2", "1"]);
+  });
+});
+
 describe("A page", () => {
   async function start() {
     const rig = await startReader();

@@ -79,11 +79,11 @@ describe("A time more than a minute ahead", () => {
   });
 });
 
-describe("The newest records of a key", () => {
+describe("The newest records", () => {
   const keyAt = (at: number) => (at % 97 === 0 ? "a" : at % 3 === 0 ? "ab" : `k${at % 7}`);
 
   it.each<Partial<LogSettings>>([{}, { keyIndex: true }, { cleanupPolicy: "compact" }])(
-    "are the end of its history with the settings %j",
+    "are the end of what the filter selects, with the settings %j",
     async (settings) => {
       const { client, cluster, producer, read } = await start(settings);
       for (let at = 0; at < 1000; at += 50) {
@@ -99,18 +99,33 @@ describe("The newest records of a key", () => {
       await producer.appendBatch([{ key: "a", value: null }]);
       await cluster.sleep(2000);
 
-      for (const key of ["a", "ab", "absent"]) {
+      const keys = ["a", "ab", "absent"].map((key) => ({ key }));
+      for (const filter of [{}, { keyPrefix: "a" }, ...keys]) {
         for (const to of ["end", 525] as const) {
-          const history = await read({ key, to });
-          for (const lastOfKey of [0, 1, 3, 200, 5000]) {
-            expect(await read({ key, to, from: { lastOfKey } })).toEqual(
-              history.slice(Math.max(0, history.length - lastOfKey)),
-            );
+          const all = await read({ ...filter, to });
+          for (const last of [0, 1, 3, 200, 5000]) {
+            const newest = all.slice(Math.max(0, all.length - last));
+            expect(await read({ ...filter, to, from: { last } })).toEqual(newest);
+            if (!("key" in filter) || last !== 3) continue;
+            expect(await read({ ...filter, to, from: { lastOfKey: last } })).toEqual(newest);
           }
         }
       }
     },
   );
+
+  it("are where a new group begins, which counts only its keys", async () => {
+    const { client, producer } = await start({ cleanupPolicy: "compact" });
+    await producer.appendBatch([..."bcdddd"].map((key) => ({ key, value: key })));
+    await client.admin.triggerSnapshot();
+    const firstOf = async (name: string, filter: object) => {
+      await using group = client.group(name, { ...filter, from: { last: 2 } });
+      for await (const { key } of group) return key;
+      return undefined;
+    };
+
+    expect([await firstOf("all", {}), await firstOf("one", { key: "b" })]).toEqual(["c", "b"]);
+  });
 
   it("are refused by a node that ignores the request for them", async () => {
     const { caller, cluster } = await startFaultRig();
@@ -119,7 +134,7 @@ describe("The newest records of a key", () => {
     for (const { service } of cluster.simulation.hosts) {
       Object.assign(service?.handlers ?? {}, { Offsets });
     }
-    const tail = client.tail({ key: "a", from: { lastOfKey: 2 }, timeoutMs: 5000 });
+    const tail = client.tail({ from: { last: 2 }, timeoutMs: 5000 });
     await expect(cluster.result(tail[Symbol.asyncIterator]().next())).rejects.toThrow("too old");
   });
 

@@ -112,19 +112,18 @@ describe("read", () => {
     expect(await textOf(client, 5, 1, { consistency: "local", session: true })).toBe("f");
   });
 
-  it("reads one partition, and warns if the name is that of a whole topic", async () => {
+  it("reads one partition, and refuses the name of a whole topic", async () => {
     const { client } = await start();
-    const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-    onTestFinished(() => warn.mockRestore());
     const topic = await client.logs.create("topic", {}, { partitions: 2 });
     await client.log("topic@0").producer().append("first");
     await client.log("topic@1").producer().append("second");
 
     expect(await textOf(client.log("topic@1"), 0, 2)).toBe("second");
-    expect(warn).not.toHaveBeenCalled();
-
-    expect(await textOf(topic, 0, 2)).toBe("first");
-    expect(warn.mock.calls).toEqual([[expect.stringContaining("(topic@0)"), "BalsaWarning"]]);
+    expect(await textOf(client.log("topic@0"), 0, 2)).toBe("first");
+    await expect(topic.read(0)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      hint: "read each by its own name: topic@0 and topic@1",
+    });
   });
 
   it("fails for a missing log, an aborted signal and a closed client", async () => {

@@ -264,6 +264,49 @@ describe("Tail", () => {
     });
   });
 
+  it.each([
+    ["ABORTED", undefined],
+    ["TIMEOUT", new DOMException("", "TimeoutError")],
+  ])("fails with %s if its signal aborts before its end", async (code, reason) => {
+    await append("a", "b");
+    const abortAt = async (last: number) => {
+      const stop = new AbortController();
+      for await (const { offset } of client.tail({ to: "end", signal: stop.signal })) {
+        if (offset === last) stop.abort(reason);
+      }
+    };
+
+    await expect(abortAt(0)).rejects.toMatchObject({ code, hint: expect.stringMatching("break") });
+    await expect(abortAt(1)).resolves.toBeUndefined();
+  });
+
+  it("ends without an error before its end if the loop breaks after an abort", async () => {
+    await append("a", "b");
+    const stop = new AbortController();
+    const tail = client.tail({ to: "end", signal: stop.signal });
+    for await (const _ of tail) {
+      stop.abort();
+      break;
+    }
+    expect(tail.position).toBe(1);
+  });
+
+  it("searches its last records again if a trim has deleted them", async () => {
+    for (const value of "abcd") await append(value);
+    let searches = 0;
+    for (const node of cluster.nodes) {
+      const offsets = node.offsets.bind(node);
+      // A search looks at the ends twice, so the third look is that of the tail.
+      node.offsets = async (...given) => {
+        if (++searches !== 3) return offsets(...given);
+        for (const value of "efg") await append(value);
+        for (const each of cluster.nodes) each.logStartOffset = 4;
+        return offsets(...given);
+      };
+    }
+    expect(await collect({ from: { last: 2 }, to: "end" })).toEqual(["5:f", "6:g"]);
+  });
+
   it("ends when it is closed from outside", async () => {
     const tail = client.tail();
     const reading = (async () => {

@@ -1,6 +1,6 @@
 import { describe, expect, vi } from "vitest";
 import { usageWarnings } from "../../src/client/client-warnings.ts";
-import type { Log } from "../../src/client/index.ts";
+import type { BalsaLog, Log } from "../../src/client/index.ts";
 import { codecs } from "../../src/index.ts";
 import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
 
@@ -89,6 +89,60 @@ describe("The handle of a topic", () => {
     expect((await plain.view().del("u7")).partitions).toHaveLength(2);
   });
 
+  const first = (loop: AsyncIterable<unknown>) => loop[Symbol.asyncIterator]().next();
+  const READS: readonly ((log: BalsaLog) => Promise<unknown>)[] = [
+    (log) => log.read(0),
+    (log) => log.read("end", 1, { backward: true }),
+    (log) => first(log.tail({ to: "end" })),
+    (log) => log.view().get("k"),
+    (log) => first(log.view().entries()),
+    (log) => first(log.view().watch({ from: 0 })),
+    async (log) => {
+      await using group = log.group("g", { autoCommit: false });
+      await first(group);
+    },
+  ];
+  const REFUSAL = { code: "INVALID_ARGUMENT", hint: expect.stringMatching("people@0 to people@2") };
+
+  it("refuses each way to read, which the names of logs.list() allow", async () => {
+    const { client, viewOf } = await started();
+    await client.logs.create("single");
+    const names = (await client.logs.list()).map(({ name }) => name);
+    expect(names).toEqual(["default", ...ALL, "single"]);
+    await viewOf("people@0").put("k", "v");
+
+    for (const read of READS)
+      await expect(read(client.log("people"))).rejects.toMatchObject(REFUSAL);
+    const working = client
+      .log("people")
+      .queue("q")
+      .work(() => undefined);
+    await expect(working).rejects.toMatchObject(REFUSAL);
+    expect((await client.log("people@0").admin.names()).groups).toEqual([]);
+
+    for (const read of READS) await read(client.log("people@0"));
+    for (const name of names) await client.log(name).read(0);
+  });
+
+  it("refuses its readers once partitions are added", async () => {
+    const { client, cluster, viewOf } = await started(1);
+    await viewOf("people").put("k", "v");
+    const handles = READS.map(() => client.log("people"));
+    for (const [at, read] of READS.entries()) await read(handles[at] as BalsaLog);
+    const following = first(client.log("people").tail({ from: 1 })).catch(
+      (error: unknown) => error,
+    );
+
+    await client.logs.extend("people", 3);
+    await cluster.caughtUp();
+    await viewOf("people@0").put("k", "w");
+
+    expect(await following).toMatchObject(REFUSAL);
+    for (const [at, read] of READS.entries()) {
+      await expect(read(handles[at] as BalsaLog), read.toString()).rejects.toMatchObject(REFUSAL);
+    }
+  });
+
   it("warns in each call that uses only partition 0, unless that was named", async () => {
     const { client } = await started(2);
     using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
@@ -101,7 +155,6 @@ describe("The handle of a topic", () => {
     const ofOne: readonly ((log: Log) => Promise<unknown>)[] = [
       (log) => log.producer().append({ key: "k", value: "v" }),
       (log) => log.view().put("k", Buffer.from("v")),
-      (log) => log.view().get("k"),
       (log) => log.view().del("none", { ifOffset: null }),
       (log) => log.offsets(),
       (log) => log.admin.segments(),

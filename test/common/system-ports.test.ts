@@ -16,6 +16,21 @@ it("rounds a timer's delay up to whole milliseconds", () => {
   }
 });
 
+it("runs a timer of 60 days after 60 days, although Node's timers end after 25", () => {
+  const DAY_MS = 86_400_000;
+  const run = vi.fn<() => void>();
+  vi.useFakeTimers();
+  try {
+    systemScheduler.after(60 * DAY_MS, run);
+    vi.advanceTimersByTime(60 * DAY_MS - 1);
+    expect(run).not.toHaveBeenCalled();
+    vi.advanceTimersByTime(1);
+    expect(run).toHaveBeenCalledOnce();
+  } finally {
+    vi.useRealTimers();
+  }
+});
+
 it.each([
   ["the system's", systemScheduler],
   ["the background", backgroundScheduler],

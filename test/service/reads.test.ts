@@ -1,4 +1,5 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { Offset } from "../../src/common/brand.ts";
 import { MAX_BATCH_BYTES } from "../../src/common/limits.ts";
 import { frameRecords, iterateFrames } from "../../src/wire/records/frame-records.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
@@ -47,7 +48,41 @@ describe("Raw frames of the largest batch", () => {
   });
 });
 
+describe("Tail with to_offset", () => {
+  it("fails at a gap that a compaction has made since the call began", async () => {
+    await using cluster = await startFakeCluster(1);
+    using log = new RawLogClient(cluster.addressOf("n1"));
+    for (const value of "abc") await append(cluster, value);
+    const node = cluster.node("n1");
+    const read = node.read.bind(node);
+    node.read = async (...args) => {
+      await append(cluster, "d");
+      node.frames = node.frames.filter(({ header }) => header.baseOffset !== 1);
+      node.committed = node.frames.length;
+      node.compactedTo = node.highWatermark;
+      return read(...args);
+    };
+
+    const seen = observe(log.tail({ ...READ, toOffset: 3 }));
+
+    expect(await seen.ended).toMatchObject({ code: "OFFSET_TRIMMED" });
+  });
+});
+
 describe("Read", () => {
+  it("goes on past entries without records, so that a page is empty only at the end", async () => {
+    await using cluster = await startFakeCluster(1);
+    using log = new RawLogClient(cluster.addressOf("n1"));
+    await append(cluster, "a");
+    const node = cluster.node("n1");
+    const noOp = node.frames[0]?.bytes as Uint8Array;
+    const answer = await node.read(Offset(0), 1, "local");
+    const run = { ...answer.run, chunks: [noOp], byteLength: noOp.length };
+    vi.spyOn(node, "read").mockResolvedValueOnce({ ...answer, run, nextOffset: Offset(0) });
+
+    expect(answerOf(await log.call("Read", READ)).records).toMatchObject([{ offset: 0 }]);
+  });
+
   it("returns typed records with all fields of their frame", async () => {
     await using cluster = await startFakeCluster(1);
     using log = new RawLogClient(cluster.addressOf("n1"));
@@ -127,7 +162,7 @@ describe("Offsets", () => {
     await append(cluster, "a", "b");
     const consistency = "CONSISTENCY_LINEARIZABLE";
     const answer = answerOf(await log.call("Offsets", { consistency }));
-    expect(answer).toEqual({ logStartOffset: 0, highWatermark: 2, term: 1, compactedTo: 0 });
+    expect(answer).toEqual({ logStartOffset: 0, highWatermark: 2, term: 1 });
     answerOf(await log.call("Offsets", { consistency: "CONSISTENCY_LOCAL" }));
     expect(cluster.node("n1").reads).toEqual(["linearizable", "local"]);
   });

@@ -303,7 +303,8 @@ export class FakeNode implements NodeApi, LogApi {
   async offsets(consistency: Consistency, options?: ReadOptions): Promise<LogOffsets> {
     this.#checkReads(consistency, options);
     const logStartOffset = Offset(this.logStartOffset);
-    return { logStartOffset, highWatermark: this.highWatermark, term: Term(this.term) };
+    const { compactedTo, highWatermark } = this;
+    return { logStartOffset, highWatermark, term: Term(this.term), compactedTo };
   }
 
   async requireDeletions(): Promise<void> {}

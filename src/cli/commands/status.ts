@@ -1,4 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import { sleep } from "../../common/scope.ts";
+import { systemScheduler } from "../../common/system-ports.ts";
 import { shortFailure } from "../../common/connection-failures.ts";
 import { elapsedText } from "../../common/event-text.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
@@ -156,7 +157,7 @@ async function watchStatus(
 
     if (asJson) await write(`${JSON.stringify({ time: Date.now(), ...json })}\n`);
     else await screen.draw(text);
-    await sleep(intervalMs);
+    await sleep(systemScheduler, intervalMs);
   }
 }
 

@@ -20,7 +20,7 @@ const flags = {
   offset: {
     alias: "o",
     describe:
-      "Where to begin: start, end, N, -N (N offsets before the end), or a time: @ISO, @ and " +
+      "Where to begin: start, end, N, -N (the last N records), or a time: @ISO, @ and " +
       "seconds or ms since 1970, 'an hour ago', 'in 10m' (default: the last ten records; with " +
       "--key or --key-prefix: start)",
   },
@@ -29,7 +29,7 @@ const flags = {
     describe: "Stop before this offset or time, whose records are not printed",
   },
   key: { alias: "k", mayBeEmpty: true, describe: "Only records with this key" },
-  last: { read: integer(1), describe: "Begin with the newest N records, or with those of --key" },
+  last: { read: integer(1), describe: "Begin with the newest N records, as -o -N does" },
   "key-prefix": { mayBeEmpty: true, describe: "Only records whose key begins with this" },
   count: { alias: "n", read: integer(), describe: "Stop after this many records" },
   "exit-at-end": {
@@ -96,9 +96,8 @@ export const tail = defineCommand({
 
     const startsAtEnd = (args.key ?? args.keyPrefix ?? args.group) === undefined;
     const isDefaultStart = startsAtEnd && (args.offset ?? args.last) === undefined;
-    const from = parseFrom("-o", args.offset ?? "start");
+    const from = parseFrom("-o", args.offset ?? (args.last ? `-${args.last}` : "start"));
     const until = args.until === undefined ? undefined : parseUntil("-u", args.until);
-    if (args.key !== undefined && args.group === undefined) suggestLast(from);
     if (until !== undefined) explainRange(from, until, isDefaultStart);
 
     const output = new BufferedOutput();
@@ -148,25 +147,12 @@ function checkGroup({ exitAtEnd, fromNode, group, until }: Arguments): void {
   throw invalidValue("--group", "a group has no end and no node of its own", "use -n, or no group");
 }
 
-/** @throws Failure if `--last` is given with `-o`, `--group`, or only a prefix of keys */
-function checkLast({ group, key, keyPrefix, last, offset }: Arguments): void {
+/** @throws Failure if `--last` is given with `-o` or `--group` */
+function checkLast({ group, last, offset }: Arguments): void {
   if (last === undefined) return;
-  if (key === undefined && keyPrefix !== undefined) {
-    throw invalidValue(
-      "--last",
-      "it cannot count the records of a prefix",
-      `give --key, or -o -${last} to search the last ${last} offsets`,
-    );
-  }
   if (offset === undefined && group === undefined) return;
   const other = offset === undefined ? "--group" : "-o";
   throw invalidValue("--last", `${other} also says where to begin`, "leave out one of them");
-}
-
-/** Tells a user who combines `-o -N` with `--key` why fewer than N records may be printed. */
-function suggestLast(from: ReadFrom): void {
-  if (typeof from !== "object" || !("last" in from)) return;
-  say(`-o -${from.last} counts all offsets; --last ${from.last} counts this key's records`);
 }
 
 /** Prints a hint if a tail with `-u` (until) is likely to show fewer records than expected. */

@@ -2,7 +2,7 @@ import type { BalsaClient, BalsaLog, Client, LogInfo } from "../../client/index.
 import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type LogRef } from "../../common/log-id.ts";
-import { namesOnePartition } from "../../common/partition-name.ts";
+import { namesOnePartition, withStoredNames } from "../../common/partition-name.ts";
 import { logsOfTopic } from "../../common/topics.ts";
 import type { CatalogueConsistency } from "../../runtime/node-api.ts";
 import type { Access } from "../../wire/tls/identity.ts";
@@ -54,7 +54,7 @@ export function withLog<T>(
  * Lists all partitions of the topic to which a log belongs. The list is empty for the default log.
  */
 export async function partitionsIn({ logs }: Client, name: string): Promise<readonly LogInfo[]> {
-  return name === DEFAULT_LOG_NAME ? [] : logsOfTopic(await logs.list(), name);
+  return name === DEFAULT_LOG_NAME ? [] : logsOfTopic(withStoredNames(await logs.list()), name);
 }
 
 /**

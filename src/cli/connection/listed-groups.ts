@@ -88,7 +88,7 @@ function missingPositions(
     if (!kafka || name === undefined || !source) return [];
 
     const missing = partitionsOf(logs, topicOf(source))
-      .filter((log) => positions.every((one) => one.source !== log.name))
+      .filter((log) => positions.every((one) => one.source !== storedName(log.name)))
       .map((log) => exactName(log.name));
     if (missing.length === 0) return [];
 

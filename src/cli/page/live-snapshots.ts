@@ -2,7 +2,7 @@ import type { Client, Log } from "../../client/index.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
-import { exactName } from "../../common/partition-name.ts";
+import { exactName, withStoredNames } from "../../common/partition-name.ts";
 import type { SnapshotResult } from "../../common/scene/scene.ts";
 import { RequestError, type SnapshotSource } from "../../view/server.ts";
 import { snapshotAnswer } from "../../view/snapshot-answer.ts";
@@ -78,7 +78,7 @@ export class LiveSnapshots implements SnapshotSource {
   }
 
   async #demoLog(client: Client): Promise<Log> {
-    const logs = await client.logs.list(LIMIT);
+    const logs = withStoredNames(await client.logs.list(LIMIT));
     const own = logs.find(({ id }) => id === this.#demo?.id);
     if (own !== undefined) return client.log(own.name, { id: own.id ?? undefined });
     let name = DEMO_NAME;

@@ -28,7 +28,7 @@ export function parseFrom(flag: string, text: string): ReadFrom {
   throw invalidValue(
     flag,
     `"${text}" is not a valid position`,
-    `start, end, an offset, -N for N offsets before the end, or a time: ${TIME_EXAMPLES}`,
+    `start, end, an offset, -N for the last N records, or a time: ${TIME_EXAMPLES}`,
   );
 }
 

@@ -1,12 +1,11 @@
 import type { BalsaLog, LogRecord, TailOptions } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import { lastOffsets, type ReadFrom, type ReadUntil } from "../../wire/read-from.ts";
+import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 
 /** The flags of `balsa tail` that select its records. */
 interface Selection extends Pick<TailOptions, "keyPrefix" | "onTrimmed"> {
   readonly key?: string | undefined;
-  readonly last?: number | undefined;
   readonly count?: number | undefined;
   readonly exitAtEnd?: boolean | undefined;
   readonly fromNode?: string | undefined;
@@ -17,13 +16,15 @@ type To = number | { readonly timestamp: number };
 
 /** Without flags, a tail begins with this many records. */
 const DEFAULT_RECORDS = 10;
-/** The most records that are held while the beginning of `--last` is searched. */
+/** The most records that are held while the beginning of the last records is searched. */
 const PAGE_RECORDS = 1000;
 
 /** The records that a tail prints first, and where it goes on after them. */
 interface Beginning {
   readonly first: readonly LogRecord[];
   readonly from: ReadFrom | number;
+  /** The offset after the newest record that was found. */
+  readonly end: number | "end";
 }
 
 /** Yields the wanted records as they arrive. */
@@ -49,26 +50,29 @@ async function* batchesOf(
   log: BalsaLog,
   start: ReadFrom | "default",
   until: ReadUntil | undefined,
-  { exitAtEnd, fromNode, key, keyPrefix, last, onTrimmed }: Selection,
+  { exitAtEnd, fromNode, key, keyPrefix, onTrimmed }: Selection,
 ): AsyncGenerator<readonly LogRecord[]> {
   const consistency = fromNode === undefined ? "linearizable" : "local";
   const to = until !== undefined && "offset" in until ? until.offset : until;
   const keys = { ...(key !== undefined && { key }), keyPrefix };
   const options = { consistency, ...keys, onSkipped: reportSkipped, onTrimmed } as const;
 
-  if (start !== "default" && (last === undefined || key !== undefined)) {
-    const from = last === undefined ? start : { lastOfKey: last };
-    const end = async () => (to === undefined ? "end" : presentEnd(log, to, consistency));
-    return yield* log.tail({ ...options, from, to: exitAtEnd ? await end() : to }).batches();
+  const isDefault = start === "default";
+  const from = isDefault ? { last: DEFAULT_RECORDS } : start;
+  const findEnd = async () => (to === undefined ? "end" : presentEnd(log, to, consistency));
+
+  if (typeof from !== "object" || !("last" in from) || (key ?? keyPrefix) !== undefined) {
+    return yield* log.tail({ ...options, from, to: exitAtEnd ? await findEnd() : to }).batches();
   }
 
   // `--last` counts back from `to`, but the default is the end of the log, whatever `to` says.
-  const before = await presentEnd(log, start === "default" ? undefined : to, consistency);
-  const finding = newest(log, last ?? DEFAULT_RECORDS, before, consistency);
-  const { first, from } = await (start === "default" ? finding.catch(despiteCorruption) : finding);
-  const end = to === undefined ? before : await presentEnd(log, to, consistency);
-  yield first.filter(({ offset }) => offset < end);
-  yield* log.tail({ ...options, from, to: exitAtEnd ? end : to }).batches();
+  const end = await findEnd();
+  const finding = newest(log, from.last, isDefault ? "end" : end, consistency);
+  const found = await (isDefault ? finding.catch(despiteCorruption) : finding);
+  yield found.first.filter(({ offset }) => end === "end" || offset < end);
+
+  const rest = { from: found.from, to: !exitAtEnd ? to : end === "end" ? found.end : end };
+  yield* log.tail({ ...options, ...rest }).batches();
 }
 
 /**
@@ -78,26 +82,29 @@ async function* batchesOf(
 async function newest(
   log: BalsaLog,
   count: number,
-  end: number,
+  to: number | "end",
   consistency: Consistency,
 ): Promise<Beginning> {
   let page: readonly LogRecord[] = [];
+  let end = 0;
   for (let left = count; left > 0; left -= PAGE_RECORDS) {
-    const before = page.at(-1)?.offset ?? end;
+    const before = page.at(-1)?.offset ?? to;
     const size = Math.min(left, PAGE_RECORDS);
     const older = await log.read(before, size, { backward: true, consistency });
     if (older.length > 0) page = older;
+    end = Math.max(end, (older[0]?.offset ?? -1) + 1);
     if (older.length < size) break;
   }
 
   const [latest] = page;
-  return { first: page.toReversed(), from: latest === undefined ? "start" : latest.offset + 1 };
+  const from = latest === undefined ? "start" : latest.offset + 1;
+  return { first: page.toReversed(), from, end };
 }
 
 /** A read fails as a whole, but a tail still delivers the records before a corrupt one. */
 function despiteCorruption(thrown: unknown): Beginning {
   if (LogError.from(thrown).code !== "CORRUPT") throw thrown;
-  return { first: [], from: lastOffsets(DEFAULT_RECORDS) };
+  return { first: [], from: { last: DEFAULT_RECORDS }, end: "end" };
 }
 
 /** Returns `to`, or the present end of the log if that comes first. */

@@ -3,6 +3,7 @@ import { MAX_LOGS } from "../../common/limits.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { logAsLastWord } from "../../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { withExactNames } from "../../common/partition-name.ts";
 import { randomHex } from "../../common/ports.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import type { CreateLogResponse } from "../../wire/messages/admin-messages.ts";
@@ -33,6 +34,7 @@ export interface CreateLogOptions extends CallOptions {
 
 /** Information about a log, according to the node that answered. */
 export interface LogInfo {
+  /** A name for `client.log`. It is `orders@0` for the first of several partitions. */
   readonly name: string;
   /** The id of the log, or `null` for the default log. */
   readonly id: string | null;
@@ -141,11 +143,11 @@ export function createLogs(
       const token = randomHex(cluster.random, TOKEN_BYTES);
       await callCluster(cluster, "change", "AddPartitions", { id, partitions, token }, options);
     },
-    list,
+    list: async (options) => withExactNames(await list(options)),
     async describe(name, options) {
       const id = await logIdOf(cluster.forLog(name), options);
       const found = (await list(options)).find((log) => (log.id ?? DEFAULT_LOG.id) === id);
-      if (found !== undefined) return found;
+      if (found !== undefined) return { ...found, name };
       throw deletedLog(name);
     },
     async delete(name, options = {}) {

@@ -8,7 +8,7 @@ import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../c
 import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";
 import { sourceContext, storedSource } from "../groups/group-source.ts";
 import { checkFrom, type From } from "../reading/read-options.ts";
-import { startOffset } from "../reading/tail.ts";
+import { startOffset } from "../reading/positions.ts";
 import { atConfirmedLeader } from "./member-calls.ts";
 
 export interface NamedProducer {

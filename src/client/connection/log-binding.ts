@@ -79,8 +79,12 @@ export class LogBinding {
     else this.#onResolved = listener;
   }
 
-  /** @throws LogError INVALID_ARGUMENT if the resolved name means several partitions */
-  requireOnePartition(): void {
+  /**
+   * @param partitions the number in a node's answer, which includes partitions that were added
+   * @throws LogError INVALID_ARGUMENT if the resolved name means several partitions
+   */
+  requireOnePartition(partitions = 1): void {
+    this.#partitions = Math.max(this.#partitions, partitions);
     if (this.meansTopic && this.#partitions > 1) throw needsPartition(this.name, this.#partitions);
   }
 

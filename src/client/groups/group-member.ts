@@ -6,8 +6,8 @@ import type { GroupOpened } from "../../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "../producer/append-stream.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import { MemberStream } from "./member-stream.ts";
-import type { From } from "../reading/read-options.ts";
-import { startOffset } from "../reading/tail.ts";
+import type { From, KeyFilter } from "../reading/read-options.ts";
+import { startOffset } from "../reading/positions.ts";
 import { Retries, SETTLED_MS } from "../connection/retries.ts";
 
 export interface MemberSettings {
@@ -15,6 +15,8 @@ export interface MemberSettings {
   /** The log that the group reads, which may be the group's own log. */
   readonly source: ClientContext;
   readonly from: From | undefined;
+  /** The records that `{ last }` counts. */
+  readonly keys: KeyFilter | undefined;
   readonly leaseMs: number | undefined;
   /** Called when this member becomes active, for the first time or after a lost connection. */
   readonly activated: (opened: GroupOpened) => void;
@@ -115,10 +117,11 @@ export class GroupMember {
 
   /** Joins the group on one stream, and resolves with the reason when that stream ends. */
   async #serve(address: string, retries: Retries, left: AbortSignal): Promise<LogError> {
-    const { from = "start", leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
+    const { from = "start", keys, leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
     const sourceId = source === this.#context ? undefined : await logIdOf(source, { signal: left });
-    this.#first ??= await startOffset(source, from, { signal: left });
+    this.#first ??= await startOffset(source, from, { signal: left }, keys);
     const channel = await this.#context.binding.channel(address, left);
+    source.binding.requireOnePartition();
     left.throwIfAborted();
     this.lastFailure = undefined;
 

@@ -1,5 +1,6 @@
 import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
+import { exactName } from "../../common/partition-name.ts";
 import type { NamesResponse } from "../../wire/messages/log-messages.ts";
 import type { ClientContext } from "../connection/calls.ts";
 
@@ -26,5 +27,5 @@ export function storedSource(
   const { source } = names.find(({ kind, name }) => kind === "group" && name === group) ?? {};
   if (!source) return context;
   if (source.name === undefined) throw errorAbout(context.binding.name, deletedSource(group));
-  return context.forLog(source.name, source.id || undefined);
+  return context.forLog(exactName(source.name), source.id || undefined);
 }

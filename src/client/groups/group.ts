@@ -45,7 +45,8 @@ import {
   plainOr,
 } from "../record.ts";
 import { interruptible } from "../reading/interruptible.ts";
-import { startOffset, TailIterator } from "../reading/tail.ts";
+import { startOffset } from "../reading/positions.ts";
+import { TailIterator } from "../reading/tail.ts";
 import {
   type BatchesOptions,
   checkBatchesOptions,
@@ -230,6 +231,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       name,
       source: this.#source,
       from: options.from,
+      keys: keyFilter(options),
       leaseMs: options.leaseMs,
       activated: (opened) => this.#activated(opened),
       lostTurn: (deleted) => this.#endTurn(deleted),
@@ -417,7 +419,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
     using scope = openScope(this.#context, options);
     const { signal } = scope;
-    const next = await startOffset(this.#source, from, { signal });
+    const next = await startOffset(this.#source, from, { signal }, keyFilter(this.#options));
 
     await this.#inOrder(signal, async () => {
       if (this.#isClosed) throw closed();

@@ -9,6 +9,7 @@ import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
 import type { QueueInfo } from "../../wire/answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
@@ -27,7 +28,8 @@ import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { LogProducer } from "../producer/producer.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";
 import type { AppendInput, LogRecord } from "../record.ts";
-import { startOffset, TailIterator } from "../reading/tail.ts";
+import { startOffset } from "../reading/positions.ts";
+import { TailIterator } from "../reading/tail.ts";
 
 /** The options of `redriveQueue`. `timeoutMs` limits each request, and not the whole call. */
 export interface RedriveOptions extends CallOptions {
@@ -160,7 +162,7 @@ export class Redrive {
 
     const found: DeadLetterLog[] = [];
     for (const { id, name } of logs.filter((log) => this.#logIds.includes(log.id))) {
-      const context = forLog(name, idIfNamed(id));
+      const context = forLog(exactName(name), idIfNamed(id));
       const producerName = `redrive-${hashOf([id, this.#name])}`;
       const earlier = producerIn(names, producerName);
 

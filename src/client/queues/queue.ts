@@ -12,7 +12,7 @@ import {
   type QueueOptions,
   type WorkOptions,
 } from "./queue-options.ts";
-import { startOffset } from "../reading/tail.ts";
+import { startOffset } from "../reading/positions.ts";
 import { Worker, type WorkerSettings } from "./worker.ts";
 
 /** A work queue. Each record of a log is a job, which the leader gives to one of the workers. */

@@ -1,23 +1,15 @@
 import { invalid, LogError } from "../../common/errors.ts";
-import { timeText } from "../../common/event-text.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import { isBytes, isDate } from "../../common/realms.ts";
-import type { OffsetsResponse } from "../../wire/messages/log-messages.ts";
-import { IN_OFFSETS } from "../../wire/read-from.ts";
 import { checkCodec, kindOf, shownOption } from "../producer/append-arguments.ts";
-import {
-  CALL_OPTIONS,
-  callCluster,
-  type CallOptions,
-  type ClientContext,
-} from "../connection/calls.ts";
+import { CALL_OPTIONS, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import {
   looksLikeMilliseconds,
   looksLikeSeconds,
   type Names,
   onlyOneOf,
 } from "../usage-warnings.ts";
-import { type Codec, type LogRecord, readKey } from "../record.ts";
+import type { Codec, LogRecord } from "../record.ts";
 
 /**
  * Where a tail begins. `last` is a number of records before the end, and `timestamp` is a Date or
@@ -228,7 +220,7 @@ export function isLastOfKey(from: TailOptions["from"]): from is { readonly lastO
 /** Returns how many of the newest records `from` asks for, if it counts records. */
 export function lastRecordsIn(from: TailOptions["from"]): number | undefined {
   if (isLastOfKey(from)) return from.lastOfKey;
-  if (typeof from !== "object" || "offset" in from || IN_OFFSETS in from) return undefined;
+  if (typeof from !== "object" || "offset" in from) return undefined;
   return "last" in from ? from.last : undefined;
 }
 
@@ -270,13 +262,10 @@ export function refuseMissingKey(options: Pick<ReadOptions, "key"> | undefined):
   );
 }
 
-/** The filter that the options `key` and `keyPrefix` describe. */
+/** The options `key` and `keyPrefix` as bytes. A node sends only the records that match both. */
 export interface KeyFilter {
-  /** The nodes may omit records whose key does not begin with this prefix. */
-  readonly prefix: Uint8Array;
-  /** The only key that is wanted, if there is one. It is the prefix, too, for older nodes. */
-  readonly key?: Uint8Array;
-  readonly has: (record: LogRecord) => boolean;
+  readonly key: Uint8Array | undefined;
+  readonly prefix: Uint8Array | undefined;
 }
 
 /** Builds the filter for the options. Returns undefined if they select all records. */
@@ -284,30 +273,11 @@ export function keyFilter({
   key,
   keyPrefix,
 }: Pick<ReadOptions, "key" | "keyPrefix">): KeyFilter | undefined {
-  const hasItsPrefix = (record: LogRecord) =>
-    keyPrefix === undefined || hasPrefix(record, keyPrefix);
-  if (key === undefined || key === null) {
-    return keyPrefix === undefined
-      ? undefined
-      : { prefix: Buffer.from(keyPrefix), has: hasItsPrefix };
-  }
-
-  const bytes = Buffer.from(key);
-  const wanted = readKey(bytes);
-  const isWanted = (found: LogRecord["key"]) =>
-    isBytes(found) ? Buffer.compare(found, bytes) === 0 : found === wanted;
+  if (key === undefined && keyPrefix === undefined) return undefined;
   return {
-    prefix: bytes,
-    key: bytes,
-    has: (record) => isWanted(record.key) && hasItsPrefix(record),
+    key: key === undefined ? undefined : Buffer.from(key),
+    prefix: keyPrefix === undefined ? undefined : Buffer.from(keyPrefix),
   };
-}
-
-function hasPrefix({ key }: LogRecord, prefix: string): boolean {
-  if (key === null) return false;
-  if (typeof key === "string") return key.startsWith(prefix);
-  const bytes = Buffer.from(prefix);
-  return Buffer.compare(key.subarray(0, bytes.length), bytes) === 0;
 }
 
 /** @throws LogError INVALID_ARGUMENT */
@@ -346,57 +316,4 @@ export function refuseHole(position: number, baseOffset: number, compactedTo: nu
       hint: "a node served a log with a hole: run `balsa verify DIR` on its data directory",
     });
   }
-}
-
-/** Asks a node for the start and end of the log, and optionally for the offset at a time. */
-type AskOffsets = (atTimestamp: number | undefined) => Promise<OffsetsResponse>;
-
-/**
- * How far a start time may be ahead of the local clock before it is refused as being in the future.
- * The tolerance is needed because the clocks of clients and nodes differ.
- */
-const MAX_AHEAD_MS = 60_000;
-
-/**
- * Converts `from`, such as `"end"` or a time, to the offset at which a new consumer group or queue
- * begins. If the conversion needs the log's offsets, they are fetched with a linearizable read.
- * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
- */
-export function lookUpOffset(
-  context: ClientContext,
-  from: From,
-  options?: CallOptions,
-): Promise<number> {
-  return offsetOf(from, async (atTimestamp) => {
-    const request = { consistency: "CONSISTENCY_LINEARIZABLE", atTimestamp } as const;
-    const answer = await callCluster(context, "read", "Offsets", request, options);
-
-    const nowMs = context.clock.wallMs();
-    // If the log has a record at or after the requested time, that time is not in the future. It
-    // only seems so because the local clock is behind.
-    if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer)) {
-      return answer;
-    }
-    throw invalid(
-      `the time ${timeText(atTimestamp)} is in the future: it is now ${timeText(nowMs)}`,
-      "a group or a queue needs an offset, which that time does not have yet: " +
-        'give an earlier time, or "end"',
-    );
-  });
-}
-
-/** Whether the log has a record whose timestamp is at or after the requested time. */
-export function hasRecordAt({ highWatermark, offsetAtTimestamp }: OffsetsResponse): boolean {
-  return (offsetAtTimestamp ?? highWatermark) < highWatermark;
-}
-
-export async function offsetOf(from: From, ask: AskOffsets): Promise<number> {
-  if (typeof from === "object" && "offset" in from) return from.offset;
-  const answer = await ask(timeOf(from));
-  const { logStartOffset, highWatermark, offsetAtTimestamp = highWatermark } = answer;
-  if (from === "start") return logStartOffset;
-  if (from === "end") return highWatermark;
-  return "last" in from
-    ? Math.max(logStartOffset, highWatermark - from.last)
-    : Math.max(logStartOffset, offsetAtTimestamp);
 }

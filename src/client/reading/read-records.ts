@@ -11,6 +11,7 @@ import {
 import { checkCodec, shownOption } from "../producer/append-arguments.ts";
 import { type Codec, codecs, decodeInPlace, type LogRecord } from "../record.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
+import { newestInOneTail } from "./newest-in-one-tail.ts";
 import { newestRecords, newStart } from "./page-search.ts";
 import { CONSISTENCIES } from "./read-options.ts";
 import { type Ends, ReadRequests } from "./read-requests.ts";
@@ -72,15 +73,11 @@ export class RecordReader {
       const limit = { signal: scope?.signal ?? options.signal, timeoutMs };
       const calls = consistency === "local" ? this.#local : this.#linearizable;
       const requests = new ReadRequests(context, calls, options, limit);
-      if (backward !== true) {
-        const records = await readForward(requests, position, count, codec);
-        context.binding.requireOnePartition();
-        return records;
-      }
+      if (backward !== true) return await readForward(requests, position, count, codec);
 
       // The search also fetches records that it does not return, and the codec must not see them.
-      const page = await this.#readBackward(requests, position, count);
-      context.binding.requireOnePartition();
+      const reading = { consistency, session: options.session, signal: limit.signal };
+      const page = await this.#readBackward(requests, position, count, reading);
       return page.map((record) => decodeInPlace(record, codec));
     } catch (thrown) {
       throw errorAbout(context.binding.name, LogError.from(thrown));
@@ -91,6 +88,7 @@ export class RecordReader {
     requests: ReadRequests,
     position: ReadPosition,
     count: number,
+    reading: Pick<ReadCallOptions, "consistency" | "session" | "signal">,
   ): Promise<LogRecord[]> {
     const before = position === "start" ? 0 : position === "end" ? Infinity : position;
     // A page within the known ends needs no lookup, unless a node that lags may serve it.
@@ -99,22 +97,16 @@ export class RecordReader {
     const ends = isWithin && !requests.areLocal ? this.#ends : await requests.ends();
     this.#ends = ends;
 
-    const bounds = { start: ends.logStartOffset, end: Math.min(before, ends.highWatermark) };
-    let start = bounds.start;
-    const page = await newestRecords(bounds, count, (from, to, most) =>
-      requests.records(from, most, codecs.bytes, to).catch((thrown: unknown) => {
-        start = newStart(thrown, from);
-        throw thrown;
-      }),
+    const end = Math.min(before, ends.highWatermark);
+    const page = await newestRecords({ start: ends.logStartOffset, end }, count, (from, to, most) =>
+      requests.records(from, most, codecs.bytes, to),
     );
-    // A trim has taken a part of the page, and newer records may have taken its place.
-    const isOvertaken = position === "end" && page.length < count && start > bounds.start;
-    if (!isOvertaken) return page;
-    return requests.newestFrom(start, count).catch((thrown: unknown) => {
-      // An older node cannot skip. What is left of the page is still better than an error.
-      if (page.length === 0 || LogError.from(thrown).code !== "OFFSET_TRIMMED") throw thrown;
-      return page;
-    });
+
+    // A trim or a compaction has taken a part of the page, and newer records have taken its place.
+    const hasNoGap = page.length === count && page.at(-1)?.offset === end - count;
+    const isOvertaken = (requests.isTrimmed && page.length < count) || requests.compactedTo > end;
+    if (before === end || hasNoGap || !isOvertaken) return page;
+    return newestInOneTail(this.#context, { before, end }, count, reading);
   }
 }
 

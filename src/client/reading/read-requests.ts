@@ -12,7 +12,7 @@ import {
   type ClientContext,
   recordLogEnd,
 } from "../connection/calls.ts";
-import { addRecords, type Codec, codecs, type LogRecord } from "../record.ts";
+import { addRecords, type Codec, type LogRecord } from "../record.ts";
 import { DEFAULT_MAX_BYTES, refuseHole, type TailOptions } from "./read-options.ts";
 import type { StreamedCalls } from "./streamed-calls.ts";
 
@@ -30,6 +30,10 @@ interface RequestOptions extends Pick<TailOptions, "consistency" | "session"> {
 /** Sends the requests of one call of `read`. */
 export class ReadRequests {
   readonly areLocal: boolean;
+  /** The furthest that a compaction has come, according to the answers. */
+  compactedTo = 0;
+  /** True if a node has refused an offset as trimmed. */
+  isTrimmed = false;
   readonly #context: ClientContext;
   readonly #calls: StreamedCalls<"Read">;
   readonly #options: RequestOptions;
@@ -37,8 +41,6 @@ export class ReadRequests {
   #sent = 0;
   /** The size of a record, once an answer has shown one. */
   #recordBytes: number | undefined;
-  /** An older node ignores the count of records, and sends all the bytes that it may. */
-  #isNodeOld = false;
 
   constructor(
     context: ClientContext,
@@ -57,6 +59,7 @@ export class ReadRequests {
     const request = { consistency: this.#consistency, minHighWatermark: this.#sessionEnd };
     this.#sent++;
     const answer = await callCluster(this.#context, "read", "Offsets", request, this.#limit);
+    this.#context.binding.requireOnePartition();
     recordLogEnd(this.#context, answer.highWatermark);
     return answer;
   }
@@ -98,30 +101,9 @@ export class ReadRequests {
     return records;
   }
 
-  /**
-   * Returns the newest `count` records from the offset `from` on, newest first. The node passes
-   * trimmed offsets itself, because the start may move during each round trip.
-   */
-  async newestFrom(from: number, count: number): Promise<LogRecord[]> {
-    let records: LogRecord[] = [];
-    for (let position = from, end = Infinity; position < end; ) {
-      const range = { fromOffset: position, maxBytes: DEFAULT_MAX_BYTES, skipTrimmed: true };
-      const answer = await this.#read(range, Infinity);
-      if (answer === undefined) break;
-
-      const isSkipped = answer.logStartOffset > position;
-      records = isSkipped ? [] : records.slice(-count);
-      end = Math.min(isSkipped ? Infinity : end, answer.highWatermark);
-      position = Math.max(position, answer.logStartOffset);
-      addAnswer(records, answer, { from: position, to: Infinity }, Infinity, codecs.bytes);
-      position = answer.nextOffset;
-    }
-    return records.slice(-count).toReversed();
-  }
-
   /** Resolves with undefined if the log ends before the range. */
   async #read(
-    range: Pick<ReadRequest, "fromOffset" | "maxRecords" | "maxBytes" | "skipTrimmed">,
+    range: Pick<ReadRequest, "fromOffset" | "maxRecords" | "maxBytes">,
     to: number,
   ): Promise<ReadResponse | undefined> {
     const request: ReadRequest = {
@@ -132,18 +114,24 @@ export class ReadRequests {
       minHighWatermark: to < Infinity ? to : this.#sessionEnd,
     };
     this.#sent++;
-    const answer = await this.#calls.ask(request, this.#limit).catch(nothingBeyondEnd);
+    const answer = await this.#calls.ask(request, this.#limit).catch((thrown: unknown) => {
+      const { code } = LogError.from(thrown);
+      this.isTrimmed ||= code === "OFFSET_TRIMMED";
+      if (code !== "OFFSET_BEYOND_END") throw thrown;
+      return undefined;
+    });
+    this.#context.binding.requireOnePartition(answer?.partitions);
     if (answer === undefined) return undefined;
 
     recordLogEnd(this.#context, answer.highWatermark);
-    this.#isNodeOld = answer.fastestAt === undefined;
+    this.compactedTo = Math.max(this.compactedTo, answer.compactedTo);
     return answer;
   }
 
   #bytesFor(count: number, isContinued: boolean): number {
     // A backward read is to complete its page with its second request, whatever the records' sizes.
     const isLast = this.#options.backward === true && (this.#sent === 1 || isContinued);
-    if (isLast && count > 1 && !this.#isNodeOld) return DEFAULT_MAX_BYTES;
+    if (isLast && count > 1) return DEFAULT_MAX_BYTES;
     return Math.min(DEFAULT_MAX_BYTES, bytesForRecords(count, this.#recordBytes));
   }
 
@@ -154,10 +142,6 @@ export class ReadRequests {
   get #sessionEnd(): number | undefined {
     return this.#options.session === true ? this.#context.seenEnd : undefined;
   }
-}
-
-function nothingBeyondEnd(thrown: unknown): undefined {
-  if (LogError.from(thrown).code !== "OFFSET_BEYOND_END") throw thrown;
 }
 
 /** Adds the records of an answer that lie in the range, until there are `count`. */

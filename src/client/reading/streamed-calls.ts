@@ -22,7 +22,7 @@ type Name = "Get" | "Read";
 
 /**
  * Returns the address at which a stream would answer fastest, or "" for the node that has answered.
- * Undefined if the node does not say, as an older one that has no such stream.
+ * Undefined if the node does not know it.
  */
 type FastestAt<N extends Name> = (answer: ResponseOf<N>) => string | undefined;
 

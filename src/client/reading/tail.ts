@@ -2,6 +2,7 @@ import { copyError, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { Scope } from "../../common/scope.ts";
 import { iterateFrames } from "../../wire/records/frame-records.ts";
+import { hasGap } from "../../wire/records/gaps.ts";
 import type {
   OffsetsRequest,
   OffsetsResponse,
@@ -9,10 +10,11 @@ import type {
   TailResponse,
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
-import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
+import { endWaitMs, lostBeginning, overtaken } from "../../wire/read-from.ts";
 import { interruptible } from "./interruptible.ts";
 import { inOwnContext } from "../own-context.ts";
 import { messageBatches } from "./message-batches.ts";
+import { findLast, hasRecordAt, offsetOf } from "./positions.ts";
 import {
   callCluster,
   type CallOptions,
@@ -27,13 +29,9 @@ import {
   checkTailOptions,
   DEFAULT_MAX_BYTES,
   type From,
-  hasRecordAt,
-  isLastOfKey,
   type KeyFilter,
   keyFilter,
   lastRecordsIn,
-  lookUpOffset,
-  offsetOf,
   refuseHole,
   type TailOptions,
   timeOf,
@@ -127,6 +125,9 @@ const BEGIN_TIMEOUT_MS = 5000;
 
 const SKIP_TO_START = 'onTrimmed: "skip-to-start", or the flag --on-trimmed skip-to-start,';
 
+const NOT_AT_END =
+  "the loop has not received all records: give it more time, or stop it on purpose with break";
+
 export class TailIterator<V> implements Tail<V> {
   readonly #context: ClientContext;
   readonly #options: InnerTailOptions<V>;
@@ -142,10 +143,10 @@ export class TailIterator<V> implements Tail<V> {
    */
   #startMs: number | undefined;
   readonly #toMs: number | undefined;
-  /** From this entry on, timestamps never decrease. An older node does not say where that is. */
-  #periodIndex = Infinity;
+  /** From this entry on, timestamps never decrease. */
+  #periodIndex = 0;
   #highWatermark = 0;
-  /** The end of the log that the tail has first heard of. */
+  /** The end of the log that the tail has first heard of. Later compactions must not pass it. */
   #asOf: number | undefined;
   #skipped = 0;
   /** True once a node has served the position. Records trimmed after that count as missed. */
@@ -241,7 +242,11 @@ export class TailIterator<V> implements Tail<V> {
     const { signal, to } = this.#options;
     if (ended.aborted || this.#closing.signal.aborted) return;
     if (signal?.aborted === true && (to === undefined || this.#done)) return;
-    throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
+    if (!(thrown instanceof LogError)) throw thrown;
+
+    const isOfSignal = signal?.aborted === true && thrown.code !== "CLOSED";
+    const error = isOfSignal ? copyError(thrown, { hint: NOT_AT_END }) : thrown;
+    throw errorAbout(this.#context.binding.name, error);
   }
 
   async *#iterate(
@@ -357,6 +362,12 @@ export class TailIterator<V> implements Tail<V> {
         const isStuck = error.code === "CORRUPT" && this.#position === from;
         if (attempt.isServed && !isStuck) retries.reset();
 
+        if (this.#hasLostLast(error)) {
+          this.#position = this.#end = this.#asOf = undefined;
+          await this.#lookUp({ signal });
+          continue;
+        }
+
         if (error.code === "OFFSET_TRIMMED" && (await this.#skip(error.logStartOffset))) {
           // Any other tail waits until the start stands still, because the next trim would end it.
           skipsTrimmed = this.#options.onTrimmed === "skip-to-start";
@@ -408,6 +419,14 @@ export class TailIterator<V> implements Tail<V> {
     if (code !== "OFFSET_TRIMMED" || (logStartOffset ?? 0) <= (this.#position ?? 0)) return error;
     const message = `offset ${this.#position} is gone; the log starts at ${logStartOffset}`;
     return copyError(error, { message });
+  }
+
+  /** Whether a trim has deleted the log's newest records between their search and their read. */
+  #hasLostLast({ code, logStartOffset = 0 }: LogError): boolean {
+    const { from, onTrimmed, to } = this.#options;
+    const isTrimmed = code === "OFFSET_TRIMMED" && logStartOffset > (this.#position ?? 0);
+    const wantsNewest = to === "end" && lastRecordsIn(from) !== undefined;
+    return isTrimmed && wantsNewest && !this.#begun && onTrimmed !== "skip-to-start";
   }
 
   /** Moves the position past trimmed records if that is allowed, and returns whether it did. */
@@ -482,8 +501,7 @@ export class TailIterator<V> implements Tail<V> {
         attempt.isSkipping = maySkip = false;
 
         const { fault, next, records } = this.#unpack(messages);
-        // Filter here too, because an older node filters only by prefix, or not at all.
-        yield this.#keys === undefined ? records : records.filter(this.#keys.has);
+        yield records;
         attempt.hasBadAnswer = fault !== undefined;
         if (fault !== undefined) throw fault;
 
@@ -504,9 +522,9 @@ export class TailIterator<V> implements Tail<V> {
     skipTrimmed: boolean,
     signal: AbortSignal,
   ): AsyncGenerator<TailResponse, void, void> {
-    const { maxBytes = DEFAULT_MAX_BYTES, newestOnly, onTrimmed, to } = this.#options;
-    const hasEnd = this.#end !== undefined || to === "end";
-    const needsAll = hasEnd && newestOnly !== true && onTrimmed !== "skip-to-start";
+    const { maxBytes = DEFAULT_MAX_BYTES, newestOnly, to } = this.#options;
+    // Until the end is known, 0 lets the node's first message fix it.
+    const asOf = this.#end !== undefined ? this.#asOf : to === "end" ? 0 : undefined;
     const request: TailRequest = {
       fromOffset,
       consistency: this.#consistency,
@@ -518,7 +536,7 @@ export class TailIterator<V> implements Tail<V> {
       keyPrefix: this.#keys?.prefix,
       newestOnly,
       toOffset: this.#end,
-      asOf: needsAll ? (this.#asOf ?? 0) : undefined,
+      asOf,
       skipTrimmed: skipTrimmed || undefined,
     };
 
@@ -545,15 +563,32 @@ export class TailIterator<V> implements Tail<V> {
       this.#begun = true;
 
       try {
+        this.#context.binding.requireOnePartition(message.partitions);
         if (message.nextOffset > next) this.#options.check?.(message, next);
         this.#addRecords(records, message, next);
       } catch (thrown) {
         return { records, next, fault: LogError.from(thrown) };
       }
+
+      if (this.#isOvertaken(message, next)) {
+        const before = records.filter(({ offset }) => offset < next);
+        return { records: before, next, fault: overtaken(next) };
+      }
       next = Math.max(next, Math.min(message.nextOffset, this.#end ?? Infinity));
     }
 
     return { records, next };
+  }
+
+  /**
+   * Whether a compaction past the end may have removed records of the message. A node checks this
+   * only for an end that was in the request, and a time may become an end later. With a filter,
+   * only the node can tell such gaps from the records of other keys.
+   */
+  #isOvertaken({ compactedTo, frames, nextOffset }: TailResponse, from: number): boolean {
+    const end = this.#end ?? Infinity;
+    if (this.#keys !== undefined || compactedTo <= Math.max(end, this.#asOf ?? 0)) return false;
+    return hasGap(frames, from, Math.min(end, nextOffset));
   }
 
   /** Adds the records of a message, starting at `from`. Throws at the first corrupt record. */
@@ -581,66 +616,25 @@ export class TailIterator<V> implements Tail<V> {
 
   /**
    * Resolves the options `from` and `to` to offsets, unless that was already done. A tail of one
-   * key saves these round trips: it tries offset 0, and its first message has the end.
+   * key saves a round trip by trying offset 0. The end `"end"` comes with the first message, so
+   * that no trim or compaction can pass it before the node reads.
    */
   async #lookUp(options: CallOptions): Promise<void> {
     const { from = "start", needsDeletions, to } = this.#options;
-    if (this.#isHistory) this.#position ??= 0;
+    const ask = (more: Partial<OffsetsRequest>) => this.#offsets(options, more);
     const last = lastRecordsIn(from);
-    if (last === undefined && !isLastOfKey(from)) {
-      this.#position ??= await offsetOf(from, (atTimestamp) =>
-        this.#offsets(options, { atTimestamp, needsDeletions }),
-      );
+    if (this.#isHistory) this.#position ??= 0;
+    if (last === undefined) {
+      this.#position ??= await offsetOf(from as From, (more) => ask({ ...more, needsDeletions }));
     }
 
     if (typeof to === "number") this.#end ??= to;
     else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);
-    else if (to === "end" && (this.#keys?.key === undefined || last !== undefined)) {
-      this.#end ??= (await this.#offsets(options)).highWatermark;
-    }
 
-    if (last === undefined) return;
-    this.#position ??= await (this.#keys?.key === undefined
-      ? this.#startOfNewest(last, options)
-      : this.#startOfLast(last, options));
-  }
-
-  /**
-   * Returns the offset of the oldest of the newest `wanted` records. Where offsets may have no
-   * wanted record, it counts in ever wider windows.
-   */
-  async #startOfNewest(wanted: number, { signal }: CallOptions): Promise<number> {
-    const { consistency, keyPrefix, session } = this.#options;
-    const ends = await this.#offsets({ signal });
-    const { compactedTo = 0, highWatermark, logStartOffset } = ends;
-    const end = Math.max(logStartOffset, Math.min(this.#end ?? Infinity, highWatermark));
-    const gapsTo = keyPrefix ? end : Math.min(end, compactedTo);
-
-    let to = Math.max(logStartOffset, gapsTo, end - wanted);
-    let left = wanted - (end - to);
-    for (let width = Math.max(left, 64); left > 0 && to > logStartOffset; width *= 4) {
-      const offset = Math.max(logStartOffset, to - width);
-      const window = { from: { offset }, to, onTrimmed: "skip-to-start", signal } as const;
-      const tail = new TailIterator(this.#context, { ...window, consistency, keyPrefix, session });
-      let found: number[] = [];
-      for await (const batch of tail.batches()) {
-        for (const record of batch) found.push(record.offset);
-        if (found.length > 2 * left) found = found.slice(-left);
-      }
-      if (found.length >= left) return found.at(-left) as number;
-      left -= found.length;
-      to = offset;
-    }
-    return to;
-  }
-
-  /** Returns the offset at which a tail would begin, without reading from there. */
-  static async startOf(context: ClientContext, from: From, limit: CallOptions): Promise<number> {
-    const { signal, timeoutMs } = limit;
-    const tail = new TailIterator(context, { from, signal, timeoutMs });
-    using scope = tail.#openScope();
-    await tail.#lookUp({ signal: scope.signal });
-    return tail.#position ?? 0;
+    if (last === undefined || this.#position !== undefined) return;
+    const { end, start } = await findLast(last, this.#end, ask, this.#keys);
+    this.#position = start;
+    if (to === "end") this.#end = end;
   }
 
   /**
@@ -650,25 +644,8 @@ export class TailIterator<V> implements Tail<V> {
   async #endAt(atTimestamp: number, options: CallOptions): Promise<number | undefined> {
     const hasCome = atTimestamp <= this.#context.clock.wallMs();
     const answer = await this.#offsets(options, { atTimestamp });
-    this.#periodIndex = answer.periodIndex ?? Infinity;
+    this.#periodIndex = answer.periodIndex ?? 0;
     return hasCome || hasRecordAt(answer) ? answer.offsetAtTimestamp : undefined;
-  }
-
-  /** Finds the newest `wanted` records of the key, and returns the offset of the oldest of them. */
-  async #startOfLast(wanted: number, options: CallOptions): Promise<number> {
-    const key = this.#keys?.key as Uint8Array;
-    const isEndKnown = this.#end !== undefined && this.#end <= this.#highWatermark;
-    if (!isEndKnown) await this.#offsets(options);
-    const end = Math.min(this.#end ?? Infinity, this.#highWatermark);
-
-    return startOfLast(wanted, end, async (count, beforeOffset) => {
-      const request = { lastOfKey: { key, count, beforeOffset }, minHighWatermark: beforeOffset };
-      const { lastOfKey, logStartOffset } = await this.#offsets(options, request);
-      if (lastOfKey) return { ...lastOfKey, logStartOffset };
-      throw new LogError("INVALID_ARGUMENT", "the node is too old to find a key's last records", {
-        hint: "upgrade all nodes, or read the key from the start",
-      });
-    });
   }
 
   async #offsets(options: CallOptions, more?: Partial<OffsetsRequest>): Promise<OffsetsResponse> {
@@ -687,16 +664,6 @@ export class TailIterator<V> implements Tail<V> {
     this.#highWatermark = Math.max(this.#highWatermark, highWatermark);
     recordLogEnd(this.#context, highWatermark);
   }
-}
-
-/** Converts `from` to the offset at which a new consumer group or queue begins. */
-export function startOffset(
-  context: ClientContext,
-  from: From,
-  options: CallOptions = {},
-): Promise<number> {
-  if (lastRecordsIn(from) === undefined) return lookUpOffset(context, from, options);
-  return TailIterator.startOf(context, from, options);
 }
 
 function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {

@@ -334,7 +334,7 @@ export class KeyValueView<V> implements View<V> {
     const answer = await (consistency === "local"
       ? callCluster(this.#context, "read", "Get", request, limits)
       : this.#linearizable.ask(request, limits));
-    this.#context.binding.requireOnePartition();
+    this.#context.binding.requireOnePartition(answer.partitions);
     recordLogEnd(this.#context, answer.highWatermark);
     return answer;
   }

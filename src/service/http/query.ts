@@ -95,7 +95,7 @@ function positionIn(wanted: string, lastEvent: string | undefined, hasKey: boole
   if (wanted === "newest" && lastEvent === undefined) return wanted;
   const from = lastEvent === undefined ? readFromIn(wanted) : afterEvent(lastEvent);
   if (from === undefined) {
-    const hint = `start, end, an offset, -N for N offsets before the end, or ${TIME_HINT}`;
+    const hint = `start, end, an offset, -N for the last N records, or ${TIME_HINT}`;
     throw invalid(`"${lastEvent ?? wanted}" is not a position`, hint);
   }
   return from;

@@ -9,9 +9,10 @@ import type { ServiceContext } from "../context.ts";
 import { acceptsEvents, meetsConditions } from "./headers.ts";
 import { abortResponse, RecordOutput, SAFE_HEADERS } from "./output.ts";
 import { type Query, queryOf } from "./query.ts";
-import { otherPartitions } from "./url.ts";
+import { refuseWholeTopic } from "./url.ts";
 import { getKey } from "../keys.ts";
-import { lastOfKey } from "../last-of-key.ts";
+import { lastOfKey, lastRecords } from "../last-of-key.ts";
+import { partitionsBeside } from "../logs.ts";
 import type { ReaderShare } from "../reader-budget.ts";
 import { tailMessages } from "../tail.ts";
 
@@ -97,7 +98,7 @@ class HttpRead {
   async #read(): Promise<void> {
     const { calls, clock, scheduler } = this.#context;
     const { consistency, isResumed } = this.#query;
-    await otherPartitions(this.#context, this.#request.url, "reads");
+    await refuseWholeTopic(this.#context, this.#request.url);
 
     if (this.#follows && consistency === "linearizable") calls.needLeader(this.#signal);
     const start = await this.#findStart();
@@ -156,9 +157,13 @@ class HttpRead {
   async *#pages(start: ReadStart, signal: AbortSignal): Pages {
     const { first, from, highWatermark } = start;
     const { from: wanted, key } = this.#query;
-    const asOf = this.#follows ? undefined : highWatermark;
-    const tail = { ...LOCAL_TAIL, fromOffset: this.#position, key, asOf };
+    const end = this.#end < Infinity ? { toOffset: this.#end, asOf: highWatermark } : undefined;
+    const tail = { ...LOCAL_TAIL, ...end, fromOffset: this.#position, key };
     for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
+      // A topic may get further partitions while a stream follows it.
+      if (this.#follows && partitionsBeside(this.#context) !== undefined) {
+        await refuseWholeTopic(this.#context, this.#request.url);
+      }
       if (wanted === "start" && from > 0 && message.keyIndexed === true) {
         throw lostBeginning(from, `from=${from}`);
       }
@@ -228,11 +233,12 @@ class HttpRead {
       return at(Math.min(offset, highWatermark));
     }
 
-    if (key === undefined) return at(Math.max(logStartOffset, highWatermark - place.last));
     const end = Math.max(logStartOffset, Math.min(this.#end, highWatermark));
     return at(
       await startOfLast(place.last, end, async (count, before) => ({
-        ...(await lastOfKey(context, key, count, before, signal)),
+        ...(await (key === undefined
+          ? lastRecords(context, undefined, count, before, signal)
+          : lastOfKey(context, key, count, before, signal))),
         logStartOffset: reader.logStartOffset,
       })),
     );

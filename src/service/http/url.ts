@@ -27,19 +27,28 @@ export function logOfUrl(url: string | undefined): string | undefined {
   return name && storedName(name);
 }
 
+/** Returns the number of partitions that the URL means: 1 unless it has a topic's bare name. */
+async function partitionsInUrl({ log, node }: ServiceContext, url?: string): Promise<number> {
+  if (isDefaultLog(log) || namesOnePartition(nameInUrl(url) ?? log.name)) return 1;
+  return countPartitions(node, log.name);
+}
+
+/** @throws LogError INVALID_ARGUMENT if a read would get only partition 0 of the URL's topic */
+export async function refuseWholeTopic(context: ServiceContext, url?: string): Promise<void> {
+  const partitions = await partitionsInUrl(context, url);
+  if (partitions > 1) throw needsPartition(context.log.name, partitions);
+}
+
 /**
  * Returns a warning if the URL names a topic with several partitions, because the request uses only
  * partition 0.
- * @throws LogError INVALID_ARGUMENT for such a read, whose answer would be incomplete
  */
 export async function otherPartitions(
-  { log, node }: ServiceContext,
+  context: ServiceContext,
   url: string | undefined,
   use: PartitionUse,
 ): Promise<string | undefined> {
-  if (isDefaultLog(log) || namesOnePartition(nameInUrl(url) ?? log.name)) return undefined;
-  const partitions = await countPartitions(node, log.name);
-  if (partitions <= 1) return undefined;
-  if (use === "reads") throw needsPartition(log.name, partitions);
-  return `the log ${log.name} ${usesOnlyFirst(log.name, partitions, use)}`;
+  const { name } = context.log;
+  const partitions = await partitionsInUrl(context, url);
+  return partitions > 1 ? `the log ${name} ${usesOnlyFirst(name, partitions, use)}` : undefined;
 }

@@ -747,11 +747,6 @@ export interface ReadRequest {
   readonly minHighWatermark?: number | undefined;
   /** If this is above 0, the answer has at most this many records. An older node ignores it. */
   readonly maxRecords?: number | undefined;
-  /**
-   * If true, and from_offset is trimmed, the node reads from log_start_offset. An older node
-   * ignores it.
-   */
-  readonly skipTrimmed?: boolean | undefined;
 }
 
 export interface ReadResponse {
@@ -768,6 +763,8 @@ export interface ReadResponse {
    * unset without max_records, at an older node, and if the node does not know the address.
    */
   readonly fastestAt?: string | undefined;
+  /** This has the same meaning as in TailResponse. */
+  readonly partitions?: number | undefined;
 }
 
 export interface TailRequest {
@@ -796,7 +793,7 @@ export interface TailRequest {
    * The offset at which the reader will end the call. While a tail that filters by key skips other
    * records, it reports its position only from time to time, but at once when it reaches this
    * offset. The node then stops reading, unless newest_only is set. It does not end the call,
-   * and its last messages may have later records.
+   * and its last messages may have later records. Compactions wait as for as_of.
    */
   readonly toOffset?: number | undefined;
   /**
@@ -805,9 +802,10 @@ export interface TailRequest {
    */
   readonly skipTrimmed?: boolean | undefined;
   /**
-   * Set by a reader that needs all records which the log had when it ended at this offset; 0 means
-   * now. The reader ends at to_offset, or else at this offset. Compactions wait for it for some
-   * minutes. If one may have removed such a record, the call fails with OFFSET_TRIMMED.
+   * The high watermark at which a reader with an end began; 0 means the one in the first message.
+   * Without to_offset, this is also the end. Compactions past it wait for the reader for ten
+   * minutes. If one has not waited, and may have removed a record, the call fails with
+   * OFFSET_TRIMMED. A reader that resumes sends the high watermark of its first call.
    */
   readonly asOf?: number | undefined;
 }
@@ -837,6 +835,11 @@ export interface TailResponse {
    * is true if the log has the setting key.index. Otherwise the node searches the whole log.
    */
   readonly keyIndexed?: boolean | undefined;
+  /**
+   * Set if this log is partition 0 of a topic with several partitions: their number. A reader of
+   * the topic must read the others too.
+   */
+  readonly partitions?: number | undefined;
 }
 
 export interface GetRequest {
@@ -855,6 +858,8 @@ export interface GetResponse {
    * is unset for a local get, and if the node does not know the address.
    */
   readonly leader?: string | undefined;
+  /** This has the same meaning as in TailResponse. */
+  readonly partitions?: number | undefined;
 }
 
 export interface FindAppendsRequest {
@@ -894,6 +899,17 @@ export interface OffsetsRequest {
    * ignores this.
    */
   readonly needsDeletions?: boolean | undefined;
+  /** Also search backwards for the newest records, whatever their keys are. */
+  readonly lastRecords?: LastRecordsRequest | null | undefined;
+}
+
+export interface LastRecordsRequest {
+  /** If this is set, only records whose key begins with these bytes count. */
+  readonly keyPrefix?: Uint8Array | undefined;
+  /** The number of records to find. Tombstones count. */
+  readonly count: number;
+  /** Only records below this offset count. The default is the high watermark. */
+  readonly beforeOffset?: number | undefined;
 }
 
 export interface LastOfKeyRequest {
@@ -928,8 +944,8 @@ export interface OffsetsResponse {
   readonly nowMs?: number | undefined;
   /** With offset_at_timestamp: the index of the entry from which timestamps never decrease. */
   readonly periodIndex?: number | undefined;
-  /** Offsets below this one may have no record. An older node does not set it. */
-  readonly compactedTo?: number | undefined;
+  /** This is set if the request has last_records. */
+  readonly lastRecords?: LastOfKeyResponse | null | undefined;
 }
 
 export interface LocateRequest {

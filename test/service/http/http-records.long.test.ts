@@ -839,6 +839,25 @@ describe("records over HTTP", () => {
     expect(answer.match(/"value":"\w+"/g)).toEqual(['"value":"old"']);
   });
 
+  it("fail if that compaction has removed a record, and count records for -N", async () => {
+    await using served = await serve();
+    const [url] = served.urls;
+    for (const value of ["a", "b"]) await post(url, value);
+    const node = served.cluster.node("n1");
+    const readLog = node.read.bind(node);
+    vi.spyOn(node, "read").mockImplementationOnce(async (...args) => {
+      await post(url, "b again");
+      node.frames = node.frames.filter(({ header }) => header.baseOffset !== 1);
+      node.committed = node.frames.length;
+      node.compactedTo = node.highWatermark;
+      return readLog(...args);
+    });
+
+    expect(await (await fetch(url)).text()).toContain("a compaction has overtaken the read");
+    expect(await values(`${url}?from=-2`)).toEqual(["a", "b again"]);
+    expect(await values(`${url}?from=-1&to=2`)).toEqual(["a"]);
+  });
+
   it.each(["CORRUPT", "OFFSET_TRIMMED"] as const)("do not look whole after %s", async (code) => {
     await using served = await serve();
     const [url] = served.urls;

@@ -102,6 +102,30 @@ describe("a gRPC port's receive window", () => {
 });
 
 describe("a gRPC port", () => {
+  it.each([
+    ["720H", "0"],
+    ["43200M", "0"],
+    ["2592000S", "0"],
+    ["99999999H", "0"],
+    ["1m", "4"],
+  ])("ends a slow call that has the timeout %s with the status %s", async (timeout, status) => {
+    const { session } = await serve();
+    const slow = call(session, "Single", { "grpc-timeout": timeout });
+    const seen: unknown[] = [];
+    for (const event of ["response", "trailers"]) {
+      slow.stream.on(event, (headers: Record<string, unknown>) =>
+        seen.push(headers["grpc-status"]),
+      );
+    }
+
+    // A later call with a short timeout shows that the server's timers have run.
+    await once(call(session, "Many", { "grpc-timeout": "20m" }).stream, "response");
+    slow.stream.end(message(1));
+    await slow.ended;
+
+    expect(seen.at(-1)).toBe(status);
+  });
+
   it("ends calls with unfinished messages when all calls need too much memory", async () => {
     const { port, session } = await serve({ requestBytes: 1024 * KIB });
     const stalled = call(session, "Single");

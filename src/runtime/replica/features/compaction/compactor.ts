@@ -62,7 +62,9 @@ export class Compactor {
    */
   #tooLarge: { readonly upTo: LogIndex; readonly spareBytes: number } | undefined;
   #isRewriting = false;
+  /** When the compaction that is due first had to wait for a read. */
   #waitsSinceMs: number | undefined;
+  #isHeldByRead = false;
 
   constructor(
     context: ReplicaContext,
@@ -146,6 +148,7 @@ export class Compactor {
   async compact(): Promise<void> {
     const { compacted, directory, replay, tracer } = this.#context;
     const due = this.#dueCompaction();
+    this.#isHeldByRead = false;
     if (due === undefined) return;
     const { order, segments, last } = due;
 
@@ -158,7 +161,9 @@ export class Compactor {
       return this.#traceFinished(order, skipped, compacted.counters);
     }
 
-    if (order.isPurge !== true && this.#waitsForReads(last.nextOffset)) return;
+    // The cleaner's next tick tries again.
+    this.#isHeldByRead = order.isPurge !== true && this.#waitsForReads(last.nextOffset);
+    if (this.#isHeldByRead) return;
 
     // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
     // caught up.
@@ -258,6 +263,11 @@ export class Compactor {
   }
 
   get obstacle(): CleanupReason | undefined {
+    if (this.#isHeldByRead) {
+      const explanation = "the compaction waits up to ten minutes for a read that has an end";
+      return { reason: "in progress", explanation };
+    }
+
     const { settings } = this.#context.state;
     if (this.#skipped === undefined || !settings || !this.#wasSkipped(settings)) return undefined;
     const { dirtyRatio, ratio } = this.#skipped;

@@ -1,0 +1,101 @@
+// This file turns a position, such as "end", a time or the last records, into an offset.
+import { invalid } from "../../common/errors.ts";
+import { timeText } from "../../common/event-text.ts";
+import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
+import type { OffsetsRequest, OffsetsResponse } from "../../wire/messages/log-messages.ts";
+import { startOfLast } from "../../wire/read-from.ts";
+import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
+import { type From, type KeyFilter, timeOf } from "./read-options.ts";
+
+/** Asks a node for the start and end of the log, and for what `more` adds. */
+type AskOffsets = (more: Partial<OffsetsRequest>) => Promise<OffsetsResponse>;
+
+/**
+ * How far a start time may be ahead of the local clock before it is refused as being in the future.
+ * The tolerance is needed because the clocks of clients and nodes differ.
+ */
+const MAX_AHEAD_MS = 60_000;
+
+/**
+ * Converts `from` to the offset at which a new consumer group or queue begins. If the conversion
+ * needs the log's offsets, they are fetched with a linearizable read.
+ * @param keys the records that `{ last }` counts
+ * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
+ */
+export function startOffset(
+  context: ClientContext,
+  from: From,
+  options?: CallOptions,
+  keys?: KeyFilter,
+): Promise<number> {
+  const ask: AskOffsets = async (more) => {
+    const request = { consistency: "CONSISTENCY_LINEARIZABLE", ...more } as const;
+    const answer = await callCluster(context, "read", "Offsets", request, options);
+
+    const { atTimestamp } = more;
+    const nowMs = context.clock.wallMs();
+    // If the log has a record at or after the requested time, that time is not in the future. It
+    // only seems so because the local clock is behind.
+    if (atTimestamp === undefined || atTimestamp <= nowMs + MAX_AHEAD_MS || hasRecordAt(answer)) {
+      return answer;
+    }
+    throw invalid(
+      `the time ${timeText(atTimestamp)} is in the future: it is now ${timeText(nowMs)}`,
+      "a group or a queue needs an offset, which that time does not have yet: " +
+        'give an earlier time, or "end"',
+    );
+  };
+  return offsetOf(from, ask, keys);
+}
+
+/** Whether the log has a record whose timestamp is at or after the requested time. */
+export function hasRecordAt({ highWatermark, offsetAtTimestamp }: OffsetsResponse): boolean {
+  return (offsetAtTimestamp ?? highWatermark) < highWatermark;
+}
+
+export async function offsetOf(from: From, ask: AskOffsets, keys?: KeyFilter): Promise<number> {
+  if (typeof from === "object" && "offset" in from) return from.offset;
+  if (typeof from === "object" && "last" in from) {
+    return (await findLast(from.last, undefined, ask, keys)).start;
+  }
+
+  const answer = await ask({ atTimestamp: timeOf(from) });
+  const { logStartOffset, highWatermark, offsetAtTimestamp = highWatermark } = answer;
+  if (from === "start") return logStartOffset;
+  if (from === "end") return highWatermark;
+  return Math.max(logStartOffset, offsetAtTimestamp);
+}
+
+/**
+ * Finds the newest `wanted` records that `keys` selects. Returns the offset of the oldest of them,
+ * and the offset from which they were counted.
+ * @param to only records before this offset count; by default, all
+ */
+export async function findLast(
+  wanted: number,
+  to: number | undefined,
+  ask: AskOffsets,
+  keys: KeyFilter | undefined,
+): Promise<{ readonly start: number; readonly end: number }> {
+  const limit = Math.min(to ?? Infinity, MAX_RECEIVED_NUMBER);
+  let logEnd: number | undefined;
+
+  const start = await startOfLast(wanted, limit, async (left, beforeOffset) => {
+    const range = { count: Math.min(left, MAX_RECEIVED_NUMBER), beforeOffset };
+    const answer = await ask({
+      ...(keys?.key === undefined
+        ? { lastRecords: { ...range, keyPrefix: keys?.prefix } }
+        : { lastOfKey: { ...range, key: keys.key } }),
+      // A node that lags would skip the records that it lacks.
+      ...(logEnd !== undefined && { minHighWatermark: beforeOffset }),
+    });
+    logEnd ??= answer.highWatermark;
+
+    const found = answer.lastRecords ?? answer.lastOfKey;
+    if (found) return { ...found, logStartOffset: answer.logStartOffset };
+    throw invalid("the node is too old to find the last records", "upgrade all nodes first");
+  });
+
+  const end = Math.min(limit, logEnd ?? (await ask({})).highWatermark);
+  return { start: Math.min(start, end), end };
+}

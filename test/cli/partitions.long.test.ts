@@ -27,14 +27,16 @@ afterAll(async () => {
 describe("a log with partitions, whose name begins with a dash", () => {
   it("is one row of a table, and three logs for a script", async () => {
     expect(await run("log list")).toMatch(/\n-t +n1 +- +0 +3 +\d+ +3\n$/);
-    expect(JSON.parse(await run("log list --json"))).toHaveLength(4);
+    expect(JSON.parse(await run("log list --json"))).toMatchObject(
+      ["default", "-t@0", "-t@1", "-t@2"].map((name) => ({ name })),
+    );
     expect(await run("log describe -- -t")).toMatch(/\n-t@2 +n1 +\d+ +0 +2 /);
   });
 
-  it("gives one warning to a reader of its first partition", async () => {
-    expect(await run("tail --log=-t -e")).toMatch(
-      /^a\nwarning: .* 3 partitions.* -t@1 to -t@2.\n$/,
-    );
+  it("refuses a reader that names no partition", async () => {
+    for (const line of ["tail -e", "tail -o start -e", "tail -n 1 --group r", "get 0"]) {
+      expect(await run(`${line} --log=-t`, 3)).toContain("its own name: -t@0 to -t@2");
+    }
     expect(await run("tail --log=-t@2 -e")).toBe("b\nc\n");
   });
 

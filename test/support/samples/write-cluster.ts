@@ -86,8 +86,7 @@ export async function writeCluster(writing: Writing, cluster: SampleCluster): Pr
   await using _worker = has(release, "queues") ? await openJobs(client) : undefined;
 
   const hasBackup = has(release, "backups");
-  if (hasBackup)
-    await run(nodes, build.program, "backup", "create", join(nodes.directory, "backups"));
+  if (hasBackup) await backUp(nodes, build.program);
   const backedUp = hasBackup ? await contentsOf(client, old, release) : undefined;
   if (has(release, "queues")) await eventually("a key file", () => hasKeyFile(nodes));
   await round();
@@ -128,10 +127,10 @@ async function changeMembers({ admin }: Client, peerAddress: string): Promise<vo
   );
 }
 
-async function run({ endpoints }: ProcessCluster, program: string, ...words: readonly string[]) {
-  const flags = ["--endpoints", endpoints.join(), "--timeout", "4m"];
-  const { code, stderr } = await balsa([...words, ...flags], { program });
-  if (code !== 0) throw new Error(`balsa ${words.join(" ")} has failed: ${stderr}`);
+async function backUp({ directory, endpoints }: ProcessCluster, program: string): Promise<void> {
+  const words = ["backup", "create", join(directory, "backups"), "--endpoints", endpoints.join()];
+  const { code, stderr } = await balsa([...words, "--timeout", "4m"], { program });
+  if (code !== 0) throw new Error(`the backup has failed: ${stderr}`);
 }
 
 function hasKeyFile(nodes: ProcessCluster): boolean {

@@ -21,7 +21,13 @@ import {
   recordsOf,
 } from "../support/samples/contents.ts";
 import { BILLED, GROUP_POSITION, RECORDS } from "../support/samples/fill-logs.ts";
-import { clustersOf, has, type Release, RELEASES } from "../support/samples/releases.ts";
+import {
+  clustersOf,
+  has,
+  LAST_RELEASE,
+  type Release,
+  RELEASES,
+} from "../support/samples/releases.ts";
 import { endsInJournals, type ExpectedCluster, Sample } from "../support/samples/sample.ts";
 import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
@@ -30,13 +36,16 @@ const CLUSTERS = RELEASES.flatMap((release) =>
   clustersOf(release).map((cluster) => ({ ...release, release, cluster })),
 );
 
-/** The first tier opens a cluster of each release, and three nodes of these ones. */
+/** The first tier opens a node of each cluster version and of the last release. */
+const WITH_ONE_NODE = RELEASES.filter(
+  (one, at) => one === LAST_RELEASE || one.clusterVersion !== RELEASES[at - 1]?.clusterVersion,
+).map(({ commit }) => commit);
 const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4"];
 /** The first tier restores a backup of each format, and one of the last release. */
-const WITH_BACKUPS = ["58ebfe4e", "daa994e0", "727ea1a4", "1a9a60fe", RELEASES.at(-1)?.commit];
+const WITH_BACKUPS = ["58ebfe4e", "daa994e0", "727ea1a4", "1a9a60fe", LAST_RELEASE.commit];
 
 const OPENED = CLUSTERS.filter(({ cluster, commit }) =>
-  byTier(cluster.size === 1 || WITH_THREE_NODES.includes(commit), true),
+  byTier((cluster.size === 1 ? WITH_ONE_NODE : WITH_THREE_NODES).includes(commit), true),
 );
 const RESTORED = CLUSTERS.filter(({ release }) => has(release, "backups")).filter(
   ({ cluster, commit }) => byTier(cluster.size === 1 && WITH_BACKUPS.includes(commit), true),

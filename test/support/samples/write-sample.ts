@@ -1,4 +1,4 @@
-// `npm run tool -- sample COMMIT` runs this file. It needs Linux, for GNU's `tar` and for 127.0.0.77.
+// `npm run tool -- sample COMMIT` runs this file. It needs Linux and GNU's `tar`.
 import { execFileSync, spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";

@@ -199,7 +199,7 @@ describe("HTTP", () => {
     expect(await read("/logs/web/records?from=99")).toContain('"message":"log web: ');
   });
 
-  it("warns a reader of partition 0 that the topic has more", async () => {
+  it("refuses a reader who names a topic with partitions, and warns a writer", async () => {
     expect((await run("log create clicks --partitions 3")).code).toBe(0);
     const warningOf = async (log: string) => {
       const answer = await fetch(urlOf("n2", `/logs/${log}/records`), { method: "HEAD" });
@@ -208,9 +208,9 @@ describe("HTTP", () => {
     for (const log of ["clicks@0", "clicks@2", "clicks%402", "web", "default"]) {
       await eventually(`a read of ${log}`, async () => (await warningOf(log)) === null);
     }
-    await eventually("a warning", async () =>
-      /only the first.* clicks@1 to clicks@2/.test((await warningOf("clicks")) ?? ""),
-    );
+    await eventually("a refusal", async () => (await warningOf("clicks")) === "status 400");
+    const refusal = await fetch(urlOf("n2", "/logs/clicks/records"));
+    expect(await refusal.text()).toContain("clicks@0 to clicks@2");
     const written = await fetch(urlOf("n2", "/logs/clicks/records"), { method: "POST", body: "a" });
     expect(written.headers.get("balsa-warning")).toContain("writes to only the first");
     expect((await run("log delete clicks --yes")).code).toBe(0);

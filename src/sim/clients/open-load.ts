@@ -1,6 +1,7 @@
 import type { Log } from "../../client/log.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { LogError } from "../../common/errors.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { OverloadKind, LoadCall } from "../observations/overload-record.ts";
 import { drawBatch } from "./batch.ts";
@@ -75,7 +76,7 @@ export class OpenLoad {
 
   #targetsOf({ client }: SteadyRun): readonly Target[] {
     return this.#plan.logs.map((operations) => {
-      const log = client.log(operations.log.name);
+      const log = client.log(exactName(operations.log.name));
       return { operations, log, producer: log.producer() };
     });
   }

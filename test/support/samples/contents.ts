@@ -1,4 +1,5 @@
 // Reads all that a cluster stores. The same code runs with the client of every release.
+import { storedName } from "../../../src/common/partition-name.ts";
 import * as present from "../../../src/index.ts";
 import type { Client, Log } from "../../../src/index.ts";
 import type { Library } from "../previous-release.ts";
@@ -39,7 +40,7 @@ export async function contentsOf(
   release: Release,
 ): Promise<Contents> {
   const logs = has(release, "logs") ? await client.logs.list() : [{ name: "default" }];
-  const names = logs.map(({ name }) => name);
+  const names = logs.map(({ name }) => storedName(name));
   const namesPartitions = library === present || has(release, "partitionZero");
   const contents: Record<string, unknown> = {};
   for (const name of names) {

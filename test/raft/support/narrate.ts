@@ -90,7 +90,8 @@ export function describeEvent(event: RaftEvent): string {
     case "received":
       return `< ${event.from} ${describeMessage(event.message)}`;
     case "voteFloorChanged":
-      return `has the vote floor ${typeof event.floor === "object" ? id(event.floor) : (event.floor ?? "none")}`;
+      if (typeof event.floor === "object") return `has the vote floor ${id(event.floor)}`;
+      return event.floor === undefined ? "has no vote floor" : "waits for its vote floor";
     case "termConfirmed":
       return `learns that a peer is in term ${event.term}`;
     case "proposed":

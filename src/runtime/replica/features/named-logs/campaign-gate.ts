@@ -4,7 +4,6 @@ import { hasMajority } from "../../../../common/membership.ts";
 import type { Clock } from "../../../../common/ports.ts";
 import type { NodeBudgets } from "../../../budgets/budgets.ts";
 import type { ClusterMembers } from "../../../cluster-members.ts";
-import type { FirstElection } from "../../../peers/first-election.ts";
 import type { Leadership } from "../../leadership.ts";
 
 /**
@@ -31,7 +30,7 @@ export interface GateContext {
   readonly options: Readonly<Record<"electionTimeoutMsMin" | "electionTimeoutMsMax", number>>;
   readonly validation: {
     readonly marks: { isSettled(peer: NodeId): boolean; onSettled(listener: () => void): void };
-    readonly firstElection: Pick<FirstElection, "isWaiting" | "onWaitOver">;
+    readonly firstElection: { readonly isWaiting: boolean; onWaitOver(listener: () => void): void };
   };
 }
 

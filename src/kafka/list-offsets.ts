@@ -9,18 +9,26 @@ import { createTimesOf } from "../wire/records/record-batch.ts";
 import { textOf } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { KafkaError, kafkaCodeOf } from "./errors.ts";
-import { answerPartitions, ledPartition } from "./partitions.ts";
+import { answerPartitions, type ByTopic, ledPartition } from "./partitions.ts";
 import { EARLIEST, LATEST, type LIST_OFFSETS, MAX_TIMESTAMP } from "./protocol/data.ts";
 import { type TimedLog, TimeIndex, type TimesRead } from "./time-index.ts";
 import { NO_TIME, type TimedOffset, usesCreateTime } from "./times.ts";
 
 const NOTHING: TimedOffset = { offset: -1, timestamp: NO_TIME };
+const NAMED_TWICE = {
+  error: "INVALID_REQUEST",
+  message: "the request names this partition twice: send one request for each time",
+  ...NOTHING,
+} as const;
 
 /**
  * Handles ListOffsets, which returns the start or end offset of a log, or finds a record by time.
  */
-export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request, call) => ({
-  topics: await answerPartitions(request.topics, async ({ index, timestamp }, topic) => {
+export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request, call) => {
+  const repeated = repeatedIn(request.topics);
+  const topics = await answerPartitions(request.topics, async ({ index, timestamp }, topic) => {
+    if (repeated.has(`${index} ${topic}`)) return { index, ...NAMED_TWICE };
+
     let log = context.node.defaultLog;
     try {
       log = (await ledPartition(context, topic, index, "inspect", call)).log;
@@ -34,8 +42,22 @@ export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request
       const error = code === "OFFSET_OUT_OF_RANGE" ? "LEADER_NOT_AVAILABLE" : code;
       return { index, error, message: textOf(thrown), ...NOTHING };
     }
-  }),
-});
+  });
+  return { topics };
+};
+
+/** Returns the partitions that a request names more than once, each as its index and its topic. */
+function repeatedIn(topics: readonly ByTopic<{ readonly index: number }>[]): ReadonlySet<string> {
+  const seen = new Set<string>();
+  const repeated = new Set<string>();
+  for (const { name, partitions } of topics) {
+    for (const { index } of partitions) {
+      const key = `${index} ${name}`;
+      (seen.has(key) ? repeated : seen).add(key);
+    }
+  }
+  return repeated;
+}
 
 /** Finds the offset that a ListOffsets request asks for in one partition. */
 class Lookup implements TimedLog {

@@ -142,6 +142,60 @@ describe("the coordinator of Kafka groups", () => {
     bench.send("leave", member);
     expect(bench.send("commit", NOBODY).verdict).toBe("NONE");
     expect(bench.send("commit", member).verdict).toBe("UNKNOWN_MEMBER_ID");
+    const named = { type: "commit", group: "g", generation: -1, memberId: "tool" } as const;
+    expect(bench.ask(named).verdict).toBe("NONE");
+  });
+
+  it("gives a follower that repeats its join the same generation and assignment", () => {
+    const bench = new Bench();
+    const [old, young] = bench.stablePair();
+    const again = bench.join(young);
+    expect(again.joined).toEqual(young.joined);
+    expect(String(bench.send("sync", again).assignment)).toBe(`${young.joined?.memberId} 2`);
+    expect(bench.send("heartbeat", old).verdict).toBe("NONE");
+  });
+
+  it.each([
+    ["the leader", 0, {}],
+    [
+      "a follower with other metadata",
+      1,
+      { protocols: [{ name: "range", metadata: Buffer.of() }] },
+    ],
+    ["a follower with another assignor", 1, profileOf({}, ["range", "sticky"])],
+    ["a follower whose topic has grown", 1, { partitions: 2 }],
+  ] as const)("rebalances a stable group when %s joins again", (_, who, changes) => {
+    const bench = new Bench();
+    const pair = bench.stablePair();
+    expect(bench.join(pair[who], profileOf(changes)).verdict).toBeUndefined();
+    expect(bench.coordinator.groups.get("g")?.phase).toBe("PreparingRebalance");
+  });
+
+  it("still waits for the sync of a member that has repeated its join", () => {
+    const bench = new Bench();
+    const [old, young] = bench.pair();
+    const waiting = bench.send("sync", young);
+    expect(bench.join(young).joined).toEqual(young.joined);
+    expect(waiting.verdict).toBe("REBALANCE_IN_PROGRESS");
+    expect(bench.join(old).joined).toEqual(old.joined);
+
+    bench.send("sync", old);
+    for (let ms = 0; ms < REBALANCE_MS; ms += 3000) {
+      for (const member of [old, young]) bench.send("heartbeat", member);
+      bench.wait(3000);
+    }
+    expect(bench.send("heartbeat", young).verdict).toBe("UNKNOWN_MEMBER_ID");
+  });
+
+  it.each([
+    [1, "range"],
+    [2, "sticky"],
+  ])("lets a leader that prefers range and %i others elect %s", (others, elected) => {
+    const bench = new Bench();
+    const own = profileOf({}, ["range", "sticky"]);
+    const leader = bench.join(undefined, own);
+    for (let i = 0; i < others; i++) bench.join(undefined, profileOf({}, ["x", "sticky", "range"]));
+    expect(bench.join(leader, own).joined?.protocol).toBe(elected);
   });
 
   it("removes a silent member after its session, but not one that waits for an answer", () => {
@@ -183,7 +237,8 @@ describe("the coordinator of Kafka groups", () => {
   it.each(["join", "sync"])("removes a member that sends heartbeats but no %s", (missing) => {
     const bench = new Bench();
     const [old, young] = missing === "join" ? bench.stablePair() : bench.pair();
-    const waiting = missing === "join" ? bench.join(young) : bench.send("sync", young);
+    const changed = profileOf({ partitions: 1 });
+    const waiting = missing === "join" ? bench.join(young, changed) : bench.send("sync", young);
     for (let ms = 0; ms < REBALANCE_MS; ms += 3000) {
       expect(waiting.verdict).toBeUndefined();
       bench.send("heartbeat", old);

@@ -1,4 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
+import { Offset } from "../../src/common/brand.ts";
 import { seededRandom } from "../../src/common/ports.ts";
 import { brokerIdOf } from "../../src/kafka/brokers.ts";
 import { Coordination } from "../../src/kafka/groups/coordination.ts";
@@ -20,7 +21,7 @@ import {
 } from "../../src/runtime/replica/features/cursors/position-quota.ts";
 import { stopsOfGroups } from "../../src/statemachine/cursors.ts";
 import { GroupMember } from "./group-member.ts";
-import { KafkaCluster } from "./kafka-cluster.ts";
+import { batchOf, KafkaCluster, produce } from "./kafka-cluster.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -69,12 +70,25 @@ describe("Kafka groups", () => {
     expect(await run(one.commit({ default: 2 ** 60 }))).toEqual(["OFFSET_OUT_OF_RANGE"]);
     expect(lastIndex()).toBe(before);
     expect(await run(one.offsets())).toEqual({ default: 3, orders: 7 });
-    await run(one.commit({ orders: -2 }));
-    expect(await run(one.offsets(["orders"]))).toEqual({ orders: 0 });
-    await run(one.commit({ orders: -1 }));
+    await run(one.commit({ orders: -3 }));
     expect(await run(one.offsets(["orders", "nowhere"]))).toEqual({ orders: -1, nowhere: -1 });
     expect(await run(member("other").offsets())).toEqual({});
     expect(await run(member("é".repeat(101)).join())).toBe("INVALID_GROUP_ID");
+  });
+
+  it("are reset to the start by -2, and to the end by -1 if they have a position", async () => {
+    const { connect, log, member, run } = await started();
+    await run(produce(connect(), batchOf(["a", "b", "c"])));
+    await run(log.replica().maintenance.trim(Offset(1)));
+    const one = member();
+    const afterCommitOf = async (offset: number) => {
+      expect(await run(one.commit({ default: offset }))).toEqual(["NONE"]);
+      return run(one.offsets(["default"]));
+    };
+
+    expect(await afterCommitOf(-1)).toEqual({ default: -1 });
+    expect(await afterCommitOf(-2)).toEqual({ default: 1 });
+    expect(await afterCommitOf(-1)).toEqual({ default: 3 });
   });
 
   it("take the last offset if a commit names a partition twice", async () => {

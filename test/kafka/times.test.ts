@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
-import { MAX_TIMESTAMP, PRODUCE } from "../../src/kafka/protocol/data.ts";
+import { LIST_OFFSETS, MAX_TIMESTAMP, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { writeInt64 } from "../../src/kafka/protocol/fields.ts";
 import { type KafkaProducer, writeBatches } from "../../src/kafka/records/batches.ts";
 import { MAX_TIME_RANGES, TimeIndex } from "../../src/kafka/time-index.ts";
@@ -170,5 +170,24 @@ describe("The index of times", () => {
     reads = 0;
     await index.firstAt(log, 2000);
     expect(reads).toBeLessThan(50);
+  });
+});
+
+describe("ListOffsets", () => {
+  it("answers a partition that is named twice with errors, and the others as usual", async () => {
+    const cluster = await KafkaCluster.start();
+    const at = (index: number, timestamp: number) => ({ index, timestamp });
+    const topics = [
+      { name: "default", partitions: [at(1, -1), at(0, -1)] },
+      { name: "default", partitions: [at(1, -2)] },
+    ];
+
+    const caller = cluster.connect(await cluster.leaderOf());
+    const answer = await cluster.result(caller.call(LIST_OFFSETS, { topics }));
+    expect(answer.topics.flatMap(({ partitions }) => partitions)).toMatchObject([
+      { index: 1, error: "INVALID_REQUEST", offset: -1 },
+      { index: 0, error: "NONE", offset: 0 },
+      { index: 1, error: "INVALID_REQUEST", offset: -1 },
+    ]);
   });
 });

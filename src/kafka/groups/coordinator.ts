@@ -153,9 +153,7 @@ export class Coordinator {
       case "heartbeat":
         return hear(nowMs, group, request, "PreparingRebalance");
       case "commit":
-        if (group.members.size === 0 && request.generation < 0 && request.memberId === "") {
-          return "NONE";
-        }
+        if (group.members.size === 0 && request.generation < 0) return "NONE";
         // Members commit before they join again, so the old generation lasts until all have joined.
         return hear(nowMs, group, request, "CompletingRebalance");
       case "leave": {

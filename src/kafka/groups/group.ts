@@ -88,10 +88,30 @@ export class Group implements GroupView {
   accepts(memberId: string, profile: MemberMetadata): boolean {
     const others = [...this.members.values()].filter(({ id }) => id !== memberId);
     const isSameType = others.every((one) => one.profile.protocolType === profile.protocolType);
-    return isSameType && commonProtocol(profile, others) !== undefined;
+    return isSameType && commonProtocols(profile, others).length > 0;
   }
 
+  /**
+   * Handles a join. A member that only repeats its join gets the current generation again. The
+   * leader of a stable group starts a rebalance, because it joins to assign new partitions.
+   */
   join(nowMs: number, ticket: RequestId, id: string, profile: MemberMetadata): void {
+    const member = this.members.get(id);
+    const [leader] = this.members.values();
+    const mayRepeat =
+      this.phase === "Stable" ? member !== leader : this.phase !== "PreparingRebalance";
+    if (!member || !leader || !mayRepeat || !isSameJoin(member, profile, this.protocol)) {
+      return this.#joinNextGeneration(nowMs, ticket, id, profile);
+    }
+
+    // The join replaces a sync that waits, so the member has to repeat that too.
+    member.isAwaited ||= member.waiting !== undefined;
+    this.#release(nowMs, member, { verdict: "REBALANCE_IN_PROGRESS" });
+    member.heardMs = nowMs;
+    this.#answer({ ticket, verdict: "NONE", joined: this.#joined(member, leader) });
+  }
+
+  #joinNextGeneration(nowMs: number, ticket: RequestId, id: string, profile: MemberMetadata): void {
     const member = this.members.get(id) ?? newMember(id, profile, nowMs);
     member.profile = profile;
     member.bytes = bytesOf(profile);
@@ -123,8 +143,10 @@ export class Group implements GroupView {
     const [leader = member] = members;
     const isSame =
       hasSameSubscription(former.profile, profile) &&
-      commonProtocol(leader.profile, members) === this.protocol;
-    if (this.phase !== "Stable" || !isSame) return this.join(nowMs, ticket, id, profile);
+      electedProtocol(leader, members) === this.protocol;
+    if (this.phase !== "Stable" || !isSame) {
+      return this.#joinNextGeneration(nowMs, ticket, id, profile);
+    }
 
     this.#wait(nowMs, member, ticket);
     const joined = { ...this.#joined(member, leader), formerId };
@@ -262,7 +284,7 @@ export class Group implements GroupView {
     if (leader === undefined) return;
     this.generation++;
     // `accepts` has made sure that there is one.
-    this.protocol = commonProtocol(leader.profile, members) as string;
+    this.protocol = electedProtocol(leader, members) as string;
     for (const member of members) {
       member.isNew = false;
       member.assignment = NO_BYTES;
@@ -329,14 +351,40 @@ function hasSameSubscription(one: MemberMetadata, other: MemberMetadata): boolea
   );
 }
 
-/** Returns the first protocol of `profile` that all `members` support. */
-function commonProtocol(profile: MemberMetadata, members: readonly Member[]): string | undefined {
-  const isCommon = (name: string) =>
-    members.every((member) => member.profile.protocols.some((own) => own.name === name));
-  return profile.protocols.find(({ name }) => isCommon(name))?.name;
+/** Compares only the metadata of the protocol in use, because a stored group has no other. */
+function isSameJoin(member: Member, profile: MemberMetadata, protocol: string): boolean {
+  const known = member.profile;
+  return (
+    hasSameSubscription(known, profile) &&
+    known.sessionMs === profile.sessionMs &&
+    known.rebalanceMs === profile.rebalanceMs &&
+    known.protocols.length === profile.protocols.length &&
+    known.protocols.every(({ name }, at) => name === profile.protocols[at]?.name) &&
+    Buffer.compare(metadataOf(member, protocol), metadataOf({ profile }, protocol)) === 0
+  );
 }
 
-export function metadataOf({ profile }: MemberView, protocol: string): Uint8Array {
+/** Returns the protocols of `profile` that all `members` support, in its order of preference. */
+function commonProtocols(profile: MemberMetadata, members: readonly Member[]): readonly string[] {
+  const isCommon = (name: string) =>
+    members.every((member) => member.profile.protocols.some((own) => own.name === name));
+  return profile.protocols.map(({ name }) => name).filter(isCommon);
+}
+
+/**
+ * Returns the protocol with the most votes. Each member votes for its first one that all support,
+ * and the leader's order decides a tie.
+ */
+function electedProtocol(leader: Member, members: readonly Member[]): string | undefined {
+  const candidates = commonProtocols(leader.profile, members);
+  const votes = members.map(
+    ({ profile }) => profile.protocols.find(({ name }) => candidates.includes(name))?.name,
+  );
+  const count = (name: string): number => votes.filter((vote) => vote === name).length;
+  return candidates.toSorted((one, other) => count(other) - count(one))[0];
+}
+
+export function metadataOf({ profile }: Pick<MemberView, "profile">, protocol: string): Uint8Array {
   return profile.protocols.find(({ name }) => name === protocol)?.metadata ?? NO_BYTES;
 }
 

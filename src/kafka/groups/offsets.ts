@@ -6,10 +6,12 @@ import type { LogId } from "../../common/log-id.ts";
 import { partitionName, partitionOf } from "../../common/partition-name.ts";
 import { grants, type RightKind } from "../../runtime/config/rights.ts";
 import type { CommitRefusal } from "../../runtime/replica/features/cursors/kafka-groups-api.ts";
+import type { LogOffsets } from "../../runtime/replica/reads/read-api.ts";
 import type { Handler, KafkaCall, KafkaContext } from "../context.ts";
 import { KafkaError } from "../errors.ts";
 import { type ByTopic, mapPartitions } from "../partitions.ts";
 import type { RequestOf, ResponseOf } from "../protocol/api.ts";
+import { EARLIEST, LATEST } from "../protocol/data.ts";
 import {
   CONSUMER,
   MANY_GROUPS_VERSION,
@@ -35,8 +37,6 @@ import {
 
 /** The maximum length of the metadata of a committed offset. It is the same as Kafka's default. */
 const MAX_COMMIT_METADATA = 4096;
-/** Clients commit this to reset a group to the start of a partition. */
-const EARLIEST = -2;
 /** OffsetFetch handles this many groups in one turn of the event loop. */
 const GROUPS_AT_ONCE = 16;
 
@@ -85,6 +85,9 @@ async function commit(
   request: RequestOf<typeof OFFSET_COMMIT>,
   call: KafkaCall,
 ): Promise<ResponseOf<typeof OFFSET_COMMIT>> {
+  const hasResets = request.topics.some(({ partitions }) => partitions.some(isReset));
+  const ranges = hasResets ? await rangesToReset(context, request, call) : undefined;
+
   const topics = await knownTopics(context);
   // Nothing may be awaited between the last membership check and the offset commit. Otherwise a
   // rebalance could come in between, and a partition's new owner could fetch the old offset.
@@ -108,9 +111,9 @@ async function commit(
     // because it could skip records of the new topic. Offset 0 skips none, so it is accepted.
     else if (offset !== 0) return { index, ...EARLIER_TOPIC };
 
-    // Some clients reset a group by committing a negative offset. Without a position, a client may
-    // begin at the end, so the reset to the earliest offset needs a real one.
-    if (offset === EARLIEST) offsets.set(log.id, startOf(context, log.id));
+    const range = ranges?.get(log.id);
+    if (offset === EARLIEST) offsets.set(log.id, range?.logStartOffset);
+    else if (offset === LATEST) offsets.set(log.id, range?.highWatermark);
     else offsets.set(log.id, offset < 0 ? undefined : offset);
     metadata.set(log.id, text);
     return log;
@@ -123,9 +126,38 @@ async function commit(
   return { topics: withRefusals(checked, refusals) };
 }
 
-function startOf({ node }: KafkaContext, id: LogId): number {
-  const log = [...node.logs()].find((one) => one.id === id);
-  return log?.recoveredReplica?.reader.logStartOffset ?? 0;
+function isReset({ offset }: { readonly offset: number }): boolean {
+  return offset === EARLIEST || offset === LATEST;
+}
+
+/**
+ * Looks up the start and the end of each partition for which a commit has `EARLIEST` or `LATEST`,
+ * as kafkajs sends to reset a group. OffsetFetch answers -1 too, for "no position". So -1 sets no
+ * first position, or else a copy of a group's offsets would skip all records.
+ */
+async function rangesToReset(
+  context: KafkaContext,
+  { group, topics: named }: RequestOf<typeof OFFSET_COMMIT>,
+  call: KafkaCall,
+): Promise<ReadonlyMap<LogId, LogOffsets>> {
+  const topics = await knownTopics(context);
+  const resets = new Map<LogId, number>();
+  for (const { name, partitions } of named) {
+    for (const { index, offset } of partitions.filter(isReset)) {
+      const { id } = logOf(topics, name, index, "read", call);
+      if (id !== undefined) resets.set(id, offset);
+    }
+  }
+
+  const positions = await coordinatorOf(context, group, call).positions.positions(group);
+  const placed = new Set(positions.map(({ source }) => source));
+  const lookups = [...resets]
+    .filter(([id, offset]) => offset === EARLIEST || placed.has(id))
+    .map(async ([id]) => {
+      const { reader } = context.node.logById(id).replica();
+      return [id, await reader.offsets("linearizable")] as const;
+    });
+  return new Map(await Promise.all(lookups));
 }
 
 function withRefusals(

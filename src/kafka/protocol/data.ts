@@ -17,6 +17,7 @@ import {
   string,
   struct,
   throttleTime,
+  topicList,
 } from "./fields.ts";
 
 export const INIT_PRODUCER_ID = {
@@ -143,11 +144,12 @@ export const LIST_OFFSETS = {
   request: struct({
     replicaId: fixed(int32, -1),
     isolationLevel: fixed(int8, 0, 2),
-    topics: byTopic(struct({ index: int32, leaderEpoch: fixed(int32, -1, 4), timestamp: int64 })),
+    // A partition may be named twice here, and then gets an error each time.
+    topics: topicList(struct({ index: int32, leaderEpoch: fixed(int32, -1, 4), timestamp: int64 })),
   }),
   response: struct({
     throttle: throttleTime(2),
-    topics: byTopic(
+    topics: topicList(
       struct({
         index: int32,
         error: errorCode,

@@ -322,6 +322,13 @@ export function struct<Fields extends Record<string, Field<unknown>>>(
   };
 }
 
+/** A list of topics with their partitions. */
+export function topicList<T>(
+  partition: Field<T>,
+): Field<readonly { readonly name: string; readonly partitions: readonly T[] }[]> {
+  return array(struct({ name: string, partitions: array(partition) }));
+}
+
 /**
  * The list of topics with their partitions, for writes and reads. No client repeats a
  * partition there, and refusing that bounds the work of a request by the number of logs.
@@ -329,7 +336,7 @@ export function struct<Fields extends Record<string, Field<unknown>>>(
 export function byTopic<T extends number | { readonly index: number }>(
   partition: Field<T>,
 ): Field<readonly { readonly name: string; readonly partitions: readonly T[] }[]> {
-  const topics = array(struct({ name: string, partitions: array(partition) }));
+  const topics = topicList(partition);
   return {
     read(reader, version) {
       const read = topics.read(reader, version);

@@ -78,6 +78,8 @@ const stateMachine = {
     return db.prepare("SELECT position FROM progress").get().position ?? undefined;
   },
 
+  freezesSnapshot: true,
+
   async *snapshot() {
     const copy = join(scratch, randomUUID());
     const frozen = new DatabaseSync(file, { readOnly: true });

@@ -150,15 +150,24 @@ describe("The results of a job", () => {
     expect(runs).toHaveLength(5);
   });
 
-  it("cause a warning in a queue without a source", async () => {
-    using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-    const { cluster, start, values } = await startRig({ nodes: 1 });
-    await cluster.append({ value: "0" }, { log: "bills" });
-    start(bill, {}, { source: undefined });
-    await cluster.sleep(1000);
-    expect(await values("bills")).toEqual(["0"]);
-    expect(emit.mock.calls.map(([text]) => text)).toEqual([
-      "log bills: work() ignores the returned records, because the queue has no source.",
+  it("make their job dead at once in a queue without a source, unlike other values", async () => {
+    const { bills, cluster, failures, runs, start } = await startRig({ nodes: 1 });
+    const returned = [
+      [{ key: "k", value: "bill" }],
+      [{ status: "fulfilled", value: 1 }],
+      [{ id: 7, value: "a row" }],
+      ["text"],
+      { rowCount: 1 },
+      [],
+    ];
+    await bills.producer().appendBatch(numbered(returned.length));
+    start((job) => returned[job.offset], {}, { source: undefined });
+    await cluster.sleep(10_000);
+
+    expect(runs).toHaveLength(returned.length);
+    expect(await bills.admin.describeQueue("billing")).toMatchObject({ lag: 1, parked: 1 });
+    expect(failures).toMatchObject([
+      { offset: 0, error: { message: expect.stringContaining("{ source: JOBS }") } },
     ]);
   });
 

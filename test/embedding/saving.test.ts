@@ -40,6 +40,35 @@ describe("A snapshot in chunks", () => {
     expect(next).toMatchObject({ values: [LONG, "b"], restored: 1, position: undefined });
   });
 
+  it.each([
+    ["ends", () => undefined],
+    ["fails", () => expect.fail("no more chunks")],
+  ])("holds apply back until a generator that reads the live state %s", async (_, end) => {
+    const { cluster, run, sleep, start } = await stateCluster();
+    let hasBegun = false;
+    const state = await start(
+      journal({
+        async *snapshot() {
+          hasBegun = true;
+          yield Buffer.from(" ");
+          await sleep(1000);
+          yield Buffer.from(JSON.stringify(this.values));
+          end();
+        },
+      }),
+    );
+
+    await run(state.append({ value: "a" }));
+    const saved = state.snapshot().catch(() => undefined);
+    await cluster.until("the snapshot has begun", () => hasBegun);
+    expect(await run(state.append({ value: "b" }))).toBe(2);
+    await run(saved);
+
+    const next = journal();
+    await run((await start(next)).readable());
+    expect(next.values).toEqual(["a", "b"]);
+  });
+
   it("is complete although a busy leader refuses one piece, and accepts the next", async () => {
     const { logOf, run, start } = await stateCluster();
     const state = await start(journal());

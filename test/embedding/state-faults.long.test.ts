@@ -48,6 +48,8 @@ class Streaming implements StateMachine<number, Saved> {
     return this.values.length;
   }
 
+  readonly freezesSnapshot = true;
+
   async *snapshot(): AsyncIterable<Uint8Array> {
     const frozen = Buffer.from(JSON.stringify(this.values));
     this.count("snapshots begun");

@@ -60,6 +60,10 @@ class Live extends Lines {
   }
 }
 
+class FalselyFrozen extends Live {
+  readonly freezesSnapshot = true;
+}
+
 class Merging extends Lines {
   override restore(bytes: Uint8Array): void {
     const { lines } = this;
@@ -78,7 +82,12 @@ describe("A test of a state machine with a digest", () => {
   it.each([
     ["apply uses Math.random", Random, "a", "apply() may depend only on the state"],
     ["a snapshot forgets a field", Forgetful, "a", "must save every field"],
-    ["a generator reads the live state", Live, "ab", "reads the live state"],
+    [
+      "a generator with freezesSnapshot reads the live state",
+      FalselyFrozen,
+      "ab",
+      "reads the live state",
+    ],
     ["restore keeps the old state", Merging, "ab", "must replace the whole state"],
   ])("fails within two appends if %s", async (_, Machine, values, cause) => {
     for (const nodes of [1, 3]) {
@@ -86,8 +95,8 @@ describe("A test of a state machine with a digest", () => {
     }
   });
 
-  it("passes without a warning if the machine is right", async () => {
-    const cluster = await appendTo(() => new Lines(), "abc");
+  it.each([Lines, Live])("passes without a warning if the machine is right", async (Machine) => {
+    const cluster = await appendTo(() => new Machine(), "abc");
     const { term, signal } = await cluster.node("leader").leadership();
     expect([term > 0, signal.aborted]).toEqual([true, false]);
     for (const name of cluster.nodes) {

@@ -104,8 +104,8 @@ export class JobRunner<V> {
       }
       // Another attempt would repeat the handler's effects, and end in the same way.
       throw new GiveUp(
-        "the handler returned records, which only a queue with a source can store: " +
-          "give the queue a source, or return nothing",
+        "the handler returned records, but the queue has no source: return nothing, or put the " +
+          "queue in the log for the results, as in log(RESULTS).queue(NAME, { source: JOBS })",
       );
     }
 

@@ -412,16 +412,6 @@ groups:
             has {{ $value }} worker(s) failing jobs that other workers finish
           fix: *queueFix
 
-      - alert: BalsaQueueExpiringJobs
-        expr: max by (job, cluster, namespace, log, id, queue) (balsa_queue_expiring_jobs) > 0
-        for: 1m
-        labels: { severity: warning }
-        annotations:
-          summary: >-
-            The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
-            has {{ $value }} job(s) delayed beyond retention.ms
-          fix: *queueFix
-
       # A pause is intended, so this alert only reminds of a long one.
       - alert: BalsaQueuePaused
         expr: max by (job, cluster, namespace, log, id, queue) (balsa_queue_paused) > 0

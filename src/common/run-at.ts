@@ -37,11 +37,11 @@ export function runAtOf(
   return timeMs;
 }
 
-/** Returns the error for a delayed job that retention would delete before its scheduled time. */
+/** Returns the error for a delayed job that would outlast `retention.ms`. */
 export function beyondRetention(delayMs: number, keptMs: number): LogError {
   const message =
     `the job is due in ${elapsedText(Math.ceil(delayMs / 1000) * 1000)}, ` +
-    `but retention.ms deletes it after ${elapsedText(keptMs)}`;
+    `but retention.ms is ${elapsedText(keptMs)}`;
   return new LogError("INVALID_ARGUMENT", message, {
     hint:
       "`balsa config set retention.keep.unprocessed=true` keeps a job, and all later records, " +

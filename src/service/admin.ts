@@ -9,6 +9,8 @@ import type { ImmutableFile } from "../runtime/replica/replica-api.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import type { ServerCall } from "../wire/call-network.ts";
+import type { SegmentSelection } from "../runtime/replica/commands/maintenance-api.ts";
+import type { RetentionLimits } from "../runtime/replica/truncation/retention.ts";
 import type { SegmentsRequest } from "../wire/messages/admin-messages.ts";
 import { pageOf } from "../wire/answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
@@ -108,9 +110,14 @@ export async function segments(
 
   const { logStartOffset, highWatermark } = log.status();
   const maySee = (name: string): boolean => grants(rights, "inspect", name);
-  const statuses = log.replica().maintenance.retentionStatus((all) => pageOf(all, page), maySee);
+  const { maintenance } = log.replica();
+  const select: SegmentSelection = (all) => pageOf(all, page);
+  const statuses = page.dryRun
+    ? maintenance.dryRun(givenLimits(page.dryRun), select, maySee)
+    : maintenance.retentionStatus(select, maySee);
   return {
     nodeId: log.nodeId,
+    ...(page.dryRun && { isDryRun: true }),
     ...(page.keys === true && { stateKeys: { keyIds: log.replica().maintenance.stateKeys() } }),
     logStartOffset,
     highWatermark,
@@ -124,6 +131,15 @@ export async function segments(
       goesAt: goesAtWallMs === undefined ? undefined : Math.max(0, Math.floor(goesAtWallMs)),
     })),
   };
+}
+
+function givenLimits({ retentionBytes, retentionMs }: admin.WireRetentionLimits): RetentionLimits {
+  if (retentionBytes === 0 || retentionMs === 0) {
+    throw new LogError("INVALID_ARGUMENT", "a retention limit of the dry run is 0", {
+      hint: "give at least 1, or leave it out to use the log's setting",
+    });
+  }
+  return { ...(retentionBytes && { retentionBytes }), ...(retentionMs && { retentionMs }) };
 }
 
 export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsResponse> {

@@ -17,11 +17,8 @@ export async function measureLags(node: NodeApi, logs = node.logs()): Promise<vo
  * how long the jobs have waited. Never rejects.
  */
 export async function surveySources(node: NodeApi, log: LogApi): Promise<void> {
-  await log.recoveredReplica?.queues.surveySources((id = log.id) => {
-    const source = node.logById(id);
-    const { reader, settings } = source.replica();
-    return { reader, settings: settings.current(), segments: () => source.status().segments };
-  });
+  const readerOf = (id = log.id) => node.logById(id).replica().reader;
+  await log.recoveredReplica?.queues.surveySources(readerOf);
 }
 
 /** Refreshes the figures that need a read of a log, before the metrics are read. Never rejects. */

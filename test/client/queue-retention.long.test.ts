@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { GiveUp, type Job, RetryLater } from "../../src/index.ts";
 import { bill, numbered, startRig } from "./queue-rig.ts";
 
 const LIMITS = { segmentBytes: 2048, retentionBytes: 2048 };
@@ -19,6 +20,85 @@ describe("Retention beside a queue", () => {
     const { logStartOffset, segments } = await orders.admin.segments();
     expect(logStartOffset).toBe(200);
     expect(segments.reduce((sum, { bytes }) => sum + bytes, 0)).toBeLessThan(2 * 8192);
+  });
+
+  it.each([
+    ["its own log", "bills", undefined],
+    ["another log", "orders", "orders"],
+  ])("keeps jobs in %s by age until they have run, across restarts", async (_, name, source) => {
+    const { bills, client, cluster, runs, start } = await startRig();
+    const log = client.log(name);
+    const startAfterAWhile = async () => {
+      await cluster.sleep(40_000);
+      return (await log.offsets()).logStartOffset;
+    };
+    const first = bills.queue("billing", { source });
+    const working = first.work(() => undefined);
+    await cluster.until(async () => (await bills.admin.queues()).length > 0);
+    await first.close();
+    await working;
+    await log.admin.seekGroup("slower", "start", { create: true });
+    await log.admin.changeSettings({ retentionMs: 1000, segmentRecords: 1 });
+    for (const value of numbered(6)) await log.producer().append(value);
+
+    // A trim that passes the queue must not cost the jobs that are left.
+    await log.admin.trim(1);
+    expect(await startAfterAWhile()).toBe(1);
+    for (const node of cluster.nodes) await cluster.kill(node);
+    for (const node of cluster.nodes) await cluster.restart(node);
+    expect(await startAfterAWhile()).toBe(1);
+
+    const { segments } = await log.admin.segments({ dryRun: {} });
+    expect(segments.map(({ reason }) => reason)).not.toContain("goes next");
+    expect(segments[0]?.explanation).toContain('the queue "billing" of the log bills');
+
+    start(() => undefined, {}, { source, onTrimmed: "skip-to-start" });
+    expect(await startAfterAWhile()).toBe(6);
+    expect(runs).toHaveLength(5);
+  });
+
+  it.each([
+    ["any order", undefined, 3],
+    ["order by key", "key", 0],
+  ] as const)("keeps a parked job only if it blocks others: %s", async (_, order, expected) => {
+    const { cluster, orders, start, ...rig } = await startRig({ nodes: 1 });
+    await rig.order(numbered(3));
+    const handler = ({ offset }: Job<string>) => (offset === 0 ? new GiveUp("no") : undefined);
+    start(handler, {}, { order });
+    await cluster.sleep(1000);
+
+    await orders.admin.changeSettings({ retentionMs: 1000 });
+    await cluster.sleep(20_000);
+    expect((await orders.offsets()).logStartOffset).toBe(expected);
+  });
+
+  it("keeps a job during its delay, until its queue is deleted", async () => {
+    const { bills, cluster, order, orders, start } = await startRig({ nodes: 1 });
+    await order(["later"]);
+    start(() => new RetryLater(3_600_000));
+    await cluster.sleep(1000);
+    await orders.admin.changeSettings({ retentionMs: 1000 });
+    await cluster.sleep(20_000);
+    expect((await orders.offsets()).logStartOffset).toBe(0);
+
+    await bills.admin.deleteQueue("billing");
+    await cluster.sleep(5000);
+    expect((await orders.offsets()).logStartOffset).toBe(1);
+  });
+
+  it("does what a dry run has said, also for the active segment", async () => {
+    const { cluster, order, orders } = await startRig();
+    await order(numbered(3));
+    await cluster.sleep(2000);
+    const dryRun = async (retentionMs: number) =>
+      (await orders.admin.segments({ dryRun: { retentionMs } })).segments;
+    expect(await dryRun(60_000)).toEqual([]);
+    expect((await dryRun(1000)).at(-1)).toMatchObject({ nextOffset: 3, reason: "goes next" });
+    await expect(dryRun(0)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    expect((await orders.offsets()).logStartOffset).toBe(0);
+
+    await orders.admin.changeSettings({ retentionMs: 1000 });
+    await cluster.until(async () => (await orders.offsets()).logStartOffset === 3);
   });
 
   it("waits for a first queue and for its parked job, but a trim does not", async () => {

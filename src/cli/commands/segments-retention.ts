@@ -1,28 +1,12 @@
-import type { LogSettings } from "../../client/index.ts";
-import { type LogIndex, LogIndex as Index, type Offset } from "../../common/brand.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
-import {
-  bytesOf,
-  decideRetention,
-  type RetentionInput,
-} from "../../runtime/replica/truncation/retention.ts";
-import type { SegmentStatus } from "../../storage/types.ts";
-import { inOnePartition } from "../arguments/log-flag.ts";
+import { bytesOf } from "../../runtime/replica/truncation/retention.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { sizeText } from "../../common/event-text.ts";
-import { settingsFrom } from "../../statemachine/settings.ts";
 import { pluralize } from "../output/numbers.ts";
 import { printRows } from "../output/output.ts";
-import {
-  deletionText,
-  reasonText,
-  findSegments,
-  isPath,
-  type SegmentView,
-} from "../directories/segment-view.ts";
-import { firstYoung } from "../settings/first-young.ts";
+import { deletionText, reasonText, isPath, type SegmentView } from "../directories/segment-view.ts";
 import { settingKey, valueText } from "../settings/settings-text.ts";
 import { say } from "../output/terminal.ts";
 
@@ -60,20 +44,18 @@ export const retention = defineCommand({
       );
     }
 
-    const { segments } = await findSegments({ ...args, where });
-    const current = await withLog(args, ({ admin }) => admin.settings());
-    const settings: LogSettings = {
+    const limits = dryRun ? { retentionBytes, retentionMs } : undefined;
+    const [{ segments }, current] = await withLog(args, ({ admin }) =>
+      Promise.all([admin.segments({ member: where, dryRun: limits }), admin.settings()]),
+    );
+    const settings = {
       ...current,
       retentionBytes: retentionBytes ?? current.retentionBytes,
       retentionMs: retentionMs ?? current.retentionMs,
     };
 
-    const youngFrom = dryRun
-      ? await withLog(inOnePartition(args), (log) => firstYoung(log, settings.retentionMs))
-      : 0;
-    const rows = dryRun
-      ? expiredNow(withAges(segments, current), settings, youngFrom)
-      : segments.map(rowOf);
+    const kept = dryRun ? segments.filter(({ reason }) => reason === "unprocessed") : [];
+    const rows = segments.slice(0, segments.length - kept.length).map(rowOf);
     await printRows(writeOut, rows, [
       { header: "BASE", align: "right", value: ({ baseOffset }) => baseOffset },
       { header: "NEXT", align: "right", value: ({ nextOffset }) => nextOffset },
@@ -89,6 +71,9 @@ export const retention = defineCommand({
     const names = ["cleanupPolicy", "retentionBytes", "retentionMs", ...waits] as const;
     say(names.map((name) => `${settingKey(name)}=${valueText(name, settings[name])}`).join("  "));
     if (dryRun) say(totalOf(rows));
+    if (kept[0] !== undefined) {
+      say(`kept beyond the limits: ${pluralize(kept.length, "segment")}; ${kept[0].explanation}`);
+    }
   },
 });
 
@@ -98,68 +83,6 @@ function rowOf(segment: SegmentView) {
   const { baseOffset, nextOffset, bytes, state, goesAt } = segment;
   const { reason = "-", explanation = "-" } = segment;
   return { baseOffset, nextOffset, bytes, state, reason, explanation, goesAt };
-}
-
-/** Replaces each last timestamp with the time from which the node counts the segment's age. */
-function withAges(
-  segments: readonly SegmentView[],
-  { retentionMs }: LogSettings,
-): readonly SegmentView[] {
-  if (typeof retentionMs !== "number") return segments;
-  return segments.map((one) =>
-    one.goesAt === undefined ? one : { ...one, lastTimestamp: one.goesAt - retentionMs },
-  );
-}
-
-/**
- * Returns the segments that would be deleted with these settings. It uses the same function as the
- * nodes.
- * @param youngFrom the offset of the first record that is younger than `retention.ms`
- */
-function expiredNow(
-  segments: readonly SegmentView[],
-  settings: LogSettings,
-  youngFrom: number,
-): readonly Row[] {
-  const compacted = segments.filter(({ state }) => state === "compacted");
-  const remote = segments.filter(({ state }) => state === "remote");
-  const local = segments.filter((one) => !compacted.includes(one) && !remote.includes(one));
-
-  const last = Index(Math.max(0, ...segments.map(({ lastIndex }) => lastIndex)));
-  const offset = segments.find(
-    ({ unprocessedBytes }) => unprocessedBytes !== undefined,
-  )?.baseOffset;
-  const sizes = new Map(segments.map(({ file, unprocessedBytes }) => [file, unprocessedBytes]));
-
-  const input: RetentionInput = {
-    settings: settingsFrom(({ name }) => settings[name] ?? undefined),
-    segments: local as unknown as SegmentStatus[],
-    remote: remote as unknown as SegmentStatus[],
-    compacted: compacted as unknown as SegmentStatus[],
-    compactedTo: (compacted.at(-1)?.lastIndex ?? 0) as LogIndex,
-    snapshotMark: { index: last, timestamp: 0 },
-    periods: [],
-    // Later entries without records, such as a group's commits, do not keep a segment.
-    minAgeMs: (at) => (at < youngFrom ? (settings.retentionMs ?? undefined) : undefined),
-    logStartOffset: 0 as Offset,
-    appliedIndex: last,
-    nowMs: Date.now(),
-    followers: [],
-    unprocessed: () => (offset === undefined ? undefined : { offset, by: "unknown" }),
-    recordBytes: ({ file }) => sizes.get(file),
-  };
-
-  // The leader seals an active segment that is too old, and decides again a moment later.
-  const sealed = input.segments.map((one) => ({ ...one, state: "sealed" as const }));
-  const rolls = decideRetention(input).roll !== undefined;
-  const { expired } = decideRetention(rolls ? { ...input, segments: sealed } : input);
-
-  return expired.map(({ segment, why }) => ({
-    ...rowOf(segment),
-    reason: "goes next",
-    explanation: `${why} no longer keeps it`,
-    goesAt: undefined,
-  }));
 }
 
 function totalOf(deleted: readonly Row[]): string {

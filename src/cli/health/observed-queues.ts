@@ -7,11 +7,7 @@ import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
 import type { MetricsPage } from "./metrics-page.ts";
 
-const NEED_DETAILS = [
-  "balsa_queue_blocked",
-  "balsa_queue_expiring_jobs",
-  "balsa_queue_failing_workers",
-];
+const NEED_DETAILS = ["balsa_queue_blocked", "balsa_queue_failing_workers"];
 /**
  * If a queue has reached its limit of unfinished jobs, `balsa check` fetches this many of the
  * oldest unfinished jobs, to explain why they do not finish.

@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { elapsedText } from "../../common/event-text.ts";
-import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
+import { nameInCommand } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { bytesText } from "../../runtime/config/quantity.ts";
 import type { QueueDetails, QueueStop } from "../../wire/answers/queue-info.ts";
@@ -68,7 +68,7 @@ export function findingsOnQueue(queue: QueueMetrics, log: ClusterObservation): r
   };
 
   const stop = samples.find((one) => one.name === "balsa_queue_stopped" && one.value === 1);
-  const rules = [parkedJobs, fullWindow, overBudget, failingWorkers, expiringJobs, pause, noWorker];
+  const rules = [parkedJobs, fullWindow, overBudget, failingWorkers, pause, noWorker];
   const found =
     stop === undefined
       ? rules.flatMap((rule) => rule(facts) ?? [])
@@ -149,24 +149,6 @@ function failingWorkers({ details, name, valueOf, who }: Facts): Finding | undef
   const which = details && failingText(details);
   const fix = `${FAILING_ADVICE}; ${describeCommand(name)} shows the workers`;
   return warning(which === undefined ? what : `${what}: ${which}`, fix);
-}
-
-function expiringJobs({ details, valueOf, who }: Facts): Finding | undefined {
-  const count = valueOf("balsa_queue_expiring_jobs") ?? 0;
-  if (count === 0) return undefined;
-  const what =
-    `${who} has ${pluralize(count, "job")} delayed beyond retention.ms, ` +
-    "and stops if retention deletes one";
-  const source = details === undefined || details.source === "" ? "SOURCE" : details.source;
-  const command = withLogFlag(
-    "`balsa config set retention.keep.unprocessed=true`",
-    source ?? undefined,
-  );
-  return warning(
-    what,
-    `${command} keeps the log of the jobs from the oldest unfinished one on; ` +
-      "or raise retention.ms there",
-  );
 }
 
 /**

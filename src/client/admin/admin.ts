@@ -1,3 +1,4 @@
+import { invalid } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { allSegments, statusWithSegments } from "../../wire/answers/segment-pages.ts";
 import {
@@ -13,6 +14,7 @@ import {
   type OfTopic,
   warnOfFurtherPartitions,
 } from "../topics/further-partitions.ts";
+import type { SegmentsRequest } from "../../wire/messages/admin-messages.ts";
 import type { Names as NamesOf, Signatures } from "../usage-warnings.ts";
 import { createQueueAdmin, QUEUE_SIGNATURES, type QueueAdmin } from "../queues/queue-admin.ts";
 import { type From, FROM_NAMES } from "../reading/read-options.ts";
@@ -36,6 +38,16 @@ import { changeSettings, confirmedSettings } from "./settings.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { bestStatus, type ClusterStatus, clusterStatus } from "./status.ts";
 import { atMember, callMember, type MemberOptions } from "./member-calls.ts";
+
+interface SegmentsOptions extends MemberOptions {
+  /** If true, the member first catches up with the log, and also returns `stateKeys`. */
+  readonly keys?: boolean | undefined;
+  /**
+   * Lists only the segments that retention would delete now, or keep for a consumer. Each limit
+   * that is given takes the place of the log's setting.
+   */
+  readonly dryRun?: SegmentsRequest["dryRun"];
+}
 
 /** Administers one log. `upgrade` and the membership changes affect the whole cluster. */
 export interface Admin extends QueueAdmin {
@@ -127,10 +139,7 @@ export interface Admin extends QueueAdmin {
     name: string,
     options?: CallOptions,
   ): Promise<void>;
-  /** With `keys`, the member first catches up with the log, and also returns `stateKeys`. */
-  segments(
-    options?: MemberOptions & { readonly keys?: boolean | undefined },
-  ): Promise<MemberSegments>;
+  segments(options?: SegmentsOptions): Promise<MemberSegments>;
   snapshots(options?: MemberOptions): Promise<MemberSnapshots>;
 }
 
@@ -162,7 +171,9 @@ const SIGNATURES: Signatures<Admin> = {
   names: [MEMBER_OPTIONS],
   seekGroup: [true, FROM_NAMES, { source: true, kafka: "boolean", ...CALL_OPTIONS }],
   forgetName: [true, true, CALL_OPTIONS],
-  segments: [{ keys: "boolean", ...MEMBER_OPTIONS }],
+  segments: [
+    { keys: "boolean", dryRun: { retentionBytes: true, retentionMs: true }, ...MEMBER_OPTIONS },
+  ],
   snapshots: [MEMBER_OPTIONS],
   ...QUEUE_SIGNATURES,
 };
@@ -272,10 +283,14 @@ function uncheckedAdmin(context: ClientContext): Admin {
         return !names.some((one) => one.kind === kind && (one.name ?? name) === name);
       });
     },
-    segments: (options = {}) =>
-      atMember(context, options, (channel, signal) =>
-        allSegments((page) => channel.unary("Segments", { ...page, keys: options.keys }, signal)),
-      ),
+    segments: async (options = {}) => {
+      const { dryRun, keys } = options;
+      const answer = await atMember(context, options, (channel, signal) =>
+        allSegments((page) => channel.unary("Segments", { ...page, keys, dryRun }, signal)),
+      );
+      if (!dryRun || answer.isDryRun === true) return answer;
+      throw invalid(`${answer.nodeId} is too old for a dry run of retention`, "upgrade the nodes");
+    },
     snapshots: (options = {}) => callMember(context, "Snapshots", {}, options),
     ...createQueueAdmin(context, (options, ask) => atMember(context, options, ask), confirmedNames),
   };

@@ -118,6 +118,7 @@ export class Replica implements ReplicaApi {
       reader,
       rolls,
       settings,
+      lag: messages.lag,
       fitness: () => this.fitness,
       snapshotReceiver: () => this.snapshotReceiver,
       truncation: () => this.truncation,

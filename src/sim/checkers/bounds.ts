@@ -167,7 +167,7 @@ export const unprocessedKept = defineCheck({
   id: "K46 unprocessed records",
   sentence:
     "With retention.keep.unprocessed, only an operator deletes a record that a queue or a " +
-    "group has not processed.",
+    "group has not processed. Without it, retention.ms deletes no job that has yet to run.",
   skips: ({ retention: watched }) =>
     watched === undefined ? ["the run did not record what was trimmed"] : [],
   check({ programs, retention: watched }, found) {
@@ -180,7 +180,8 @@ export const unprocessedKept = defineCheck({
     }
 
     for (const trim of watched.trims) {
-      const { logStartOffset, nodeId, timeMs, unprocessed: offset = logStartOffset } = trim;
+      const { logStartOffset, nodeId, oldestJob, timeMs, unprocessed } = trim;
+      const offset = unprocessed ?? (isForSize(trim) ? undefined : oldestJob) ?? logStartOffset;
       if (offset >= logStartOffset || wasRequested(trim, watched)) continue;
       found.add(`${nodeId} trims to ${logStartOffset}, but offset ${offset} is not processed`, {
         offset,
@@ -190,6 +191,10 @@ export const unprocessedKept = defineCheck({
     }
   },
 });
+
+function isForSize({ bytesKept, retentionBytes }: TrimSeen): boolean {
+  return retentionBytes !== undefined && bytesKept >= retentionBytes;
+}
 
 function wasRequested({ logStartOffset, timeMs }: TrimSeen, { orders }: Watched): boolean {
   return orders.some(
@@ -201,7 +206,6 @@ function wasRequested({ logStartOffset, timeMs }: TrimSeen, { orders }: Watched)
 function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
   const { nodeId, timeMs, logStartOffset, bytesKept, newestGone, wallMs } = trim;
   const { retentionBytes, retentionMs, blackout = false, committedMs = Infinity } = trim;
-  const enough = retentionBytes !== undefined && bytesKept >= retentionBytes;
   // No record is older than the run, whatever the clocks show.
   const mayAge = blackout || (retentionMs ?? 0) <= timeMs + CLOCKS_APART_MS;
   const aged =
@@ -209,7 +213,7 @@ function checkTrim(trim: TrimSeen, watched: Watched, found: Findings): void {
     mayAge &&
     (newestGone === undefined || newestGone + retentionMs <= wallMs);
   const isTrulyOld = retentionMs !== undefined && committedMs + retentionMs <= timeMs;
-  if (wasRequested(trim, watched) || enough || aged || isTrulyOld) return;
+  if (wasRequested(trim, watched) || isForSize(trim) || aged || isTrulyOld) return;
 
   found.add(
     `${nodeId} trims to ${logStartOffset} without a reason: ${bytesKept} bytes are left, ` +

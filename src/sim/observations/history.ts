@@ -119,6 +119,8 @@ export interface TrimSeen {
    * `retention.keep.unprocessed`, and only if it is known.
    */
   readonly unprocessed?: number | undefined;
+  /** The offset of the oldest job that has yet to run, if a queue reads the log. */
+  readonly oldestJob?: number | undefined;
   readonly retentionBytes: number | undefined;
   readonly retentionMs: number | undefined;
 }

@@ -18,6 +18,10 @@ interface Queue {
   readonly hash: string;
   /** The offsets of the jobs that are not closed. */
   readonly open: Set<number>;
+  /** The jobs that have ever been parked, and so may have expired. */
+  readonly parked: Set<number>;
+  readonly byKey: boolean;
+  readonly createdMs: number;
   next: number;
 }
 
@@ -39,12 +43,12 @@ export class LogModel {
     this.#id = id;
   }
 
-  apply({ control, producer }: CommittedEntry): void {
+  apply({ control, producer, timeMs }: CommittedEntry): void {
     if (control !== undefined) {
       this.#applyToLog(control);
       this.#applyToUploads(control);
       this.#applyToGroups(control);
-      this.#applyToQueues(control);
+      this.#applyToQueues(control, timeMs);
     } else if (producer !== undefined) {
       // The results of a group carry its position, and those of a queue the offset of their job.
       this.#moveGroup(producer.id, producer.epoch, producer.sequence);
@@ -64,6 +68,19 @@ export class LogModel {
     const queues = [...this.#queues.values()].filter((queue) => queue.source === source);
     const jobs = queues.flatMap(({ open }) => [...open]).filter((offset) => offset >= start);
     return [...[...groups, ...queues].map(({ next }) => Math.max(start, next)), ...jobs];
+  }
+
+  /**
+   * Returns the offsets of `source`, from `start` on, of the jobs for which `retention.ms` waits.
+   * Only the queues count that were created by `createdByMs`.
+   */
+  offsetsToRun(source: LogId, start: number, createdByMs: number): readonly number[] {
+    return [...this.#queues.values()]
+      .filter((queue) => queue.source === source && queue.createdMs <= createdByMs)
+      .flatMap(({ byKey, next, open, parked }) => [
+        Math.max(start, next),
+        ...[...open].filter((offset) => offset >= start && (byKey || !parked.has(offset))),
+      ]);
   }
 
   #applyToLog(control: Control): void {
@@ -101,19 +118,22 @@ export class LogModel {
     if (group?.epoch === epoch) group.next = next;
   }
 
-  #applyToQueues(control: Control): void {
+  #applyToQueues(control: Control, createdMs: number): void {
     if (control.control === "deleteQueue") this.#queues.delete(control.id);
     else if (control.control === "deal") applyDeal(this.#queues.get(control.id), control);
     else if (control.control === "createQueue") {
-      const { hash, source = this.#id } = control.queue;
+      const { byKey, hash, source = this.#id } = control.queue;
       if ([...this.#queues.values()].some((queue) => queue.hash === hash)) return;
-      this.#queues.set(++this.#lastQueueId, { source, hash, open: new Set(), next: control.next });
+      const jobs = { open: new Set<number>(), parked: new Set<number>(), next: control.next };
+      this.#queues.set(++this.#lastQueueId, { source, hash, byKey, createdMs, ...jobs });
     }
   }
 }
 
-function applyDeal(queue: Queue | undefined, { close, lostTo = 0, next, open }: Deal): void {
+function applyDeal(queue: Queue | undefined, deal: Deal): void {
   if (queue === undefined) return;
+  const { close, lostTo = 0, next, open, release } = deal;
+  for (const { offset, step } of release) if (step === "park") queue.parked.add(offset);
   for (const offset of Object.values(close).flat()) queue.open.delete(offset);
   for (const offset of open) queue.open.add(offset);
   queue.next = Math.max(queue.next, next, lostTo);

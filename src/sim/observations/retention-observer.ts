@@ -26,7 +26,8 @@ interface PastSettings {
 }
 
 /** What the committed entries said when a trim was committed. */
-interface TrimCause extends Pick<TrimSeen, "retentionBytes" | "retentionMs" | "unprocessed"> {
+interface TrimCause
+  extends Pick<TrimSeen, "retentionBytes" | "retentionMs" | "unprocessed" | "oldestJob"> {
   readonly settings: Partial<LogSettings>;
 }
 
@@ -150,6 +151,7 @@ export class RetentionObserver implements Watcher {
       retentionBytes: least(all.map(({ retentionBytes }) => retentionBytes)),
       retentionMs: least(all.map(({ retentionMs }) => retentionMs)),
       unprocessed: settings.retentionKeepUnprocessed ? this.#oldestUnprocessed() : undefined,
+      oldestJob: this.#oldestJob(timeMs),
     };
   }
 
@@ -167,7 +169,7 @@ export class RetentionObserver implements Watcher {
     if (cause === undefined || segments.length === 0) return;
     this.#causes.delete(logStartOffset);
 
-    const { retentionBytes, retentionMs, settings, unprocessed } = cause;
+    const { oldestJob, retentionBytes, retentionMs, settings, unprocessed } = cause;
     const isCompacted = compacts(settings);
     // A compaction may have made the log smaller since the leader decided.
     const isProcessed = logStartOffset <= (unprocessed ?? logStartOffset);
@@ -195,6 +197,7 @@ export class RetentionObserver implements Watcher {
       wallMs: this.#simulation.time.clock(() => this.#latestSkewMs).wallMs(),
       blackout: this.#blackout,
       unprocessed,
+      oldestJob,
       retentionBytes,
       retentionMs,
     });
@@ -205,10 +208,20 @@ export class RetentionObserver implements Watcher {
    * processed, or undefined if none reads that log.
    */
   #oldestUnprocessed(): number | undefined {
-    const named = [...this.#namedModels].filter(([id]) => !this.#deletedLogs.has(id));
-    const models = [this.#model, ...named.map(([, model]) => model)];
     const start = this.#model.logStartOffset;
-    return least(models.flatMap((model) => model.unprocessedOffsets(DEFAULT_LOG.id, start)));
+    return least(this.#models().flatMap((one) => one.unprocessedOffsets(DEFAULT_LOG.id, start)));
+  }
+
+  /** A queue that is about as new as a trim may have been created after the leader's decision. */
+  #oldestJob(trimmedMs: number): number | undefined {
+    const start = this.#model.logStartOffset;
+    const byMs = trimmedMs - SETTINGS_COUNT_MS;
+    return least(this.#models().flatMap((one) => one.offsetsToRun(DEFAULT_LOG.id, start, byMs)));
+  }
+
+  #models(): readonly LogModel[] {
+    const named = [...this.#namedModels].filter(([id]) => !this.#deletedLogs.has(id));
+    return [this.#model, ...named.map(([, model]) => model)];
   }
 
   /** Whether the segment may outlast `retention.bytes` for the sake of queues and groups. */

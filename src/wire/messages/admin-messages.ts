@@ -282,6 +282,17 @@ export interface SegmentsRequest {
   readonly maxSegments?: number | undefined;
   /** Asks for state_keys. The node first catches up with the log, which needs a majority. */
   readonly keys?: boolean | undefined;
+  /**
+   * Asks only for the segments beyond the retention limits. Their reason is "goes next" if the
+   * leader would delete them now, and "unprocessed" if it would keep them for a consumer.
+   */
+  readonly dryRun?: WireRetentionLimits | null | undefined;
+}
+
+/** Each limit that is given takes the place of the log's setting. */
+export interface WireRetentionLimits {
+  readonly retentionBytes?: number | undefined;
+  readonly retentionMs?: number | undefined;
 }
 
 export interface SegmentsResponse {
@@ -292,6 +303,10 @@ export interface SegmentsResponse {
   readonly segments: readonly WireSegmentOutlook[];
   /** Missing unless the request has asked for it, and from nodes of release 0.4.0 or earlier. */
   readonly stateKeys?: WireStateKeys | null | undefined;
+  /**
+   * True in the answer to a dry run. A node of release 0.11.0 or earlier lists all segments instead.
+   */
+  readonly isDryRun?: boolean | undefined;
 }
 
 /**

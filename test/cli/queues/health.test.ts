@@ -50,13 +50,12 @@ describe("the check of queues", () => {
     ]);
   });
 
-  it("names a failing worker, and the log whose retention is too short", () => {
+  it("names a failing worker", () => {
     const queue = { source: "orders", workers: [{ name: "a" }, { name: "b", failing: true }] };
-    const values = { over_budget: 1, failing_workers: 1, expiring_jobs: 2 };
+    const values = { over_budget: 1, failing_workers: 1 };
     expect(check(values, withDetails(queue))).toMatchObject([
       { what: expect.stringContaining("too many open jobs") },
       { what: expect.stringMatching(/fail on b$/) },
-      { fix: expect.stringContaining("retention.keep.unprocessed=true --log orders`") },
     ]);
   });
 

@@ -521,9 +521,9 @@ const OF_CONSUMERS: readonly Scenario[] = [
     },
   },
   {
-    title: "delayed jobs fill the window, and will expire",
-    options: { nodes: 1, settings: { retentionMs: HOUR_MS } },
-    alerts: ["QueueBlocked", "QueueExpiringJobs"],
+    title: "delayed jobs fill the window",
+    options: { nodes: 1 },
+    alerts: ["QueueBlocked"],
     async play(cluster) {
       await RawWorker.join(cluster, { window: 3, places: 4 });
       await cluster.burst(4, 2 * HOUR_MS);

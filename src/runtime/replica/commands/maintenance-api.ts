@@ -4,6 +4,7 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import type { WireSnapshotCleanup } from "../../../wire/messages/admin-messages.ts";
 import type { SavedState } from "../features/state-machine/embedded-state.ts";
 import type { Unprocessed, VisibilityCheck } from "../features/holds/consumers.ts";
+import type { RetentionLimits } from "../truncation/retention.ts";
 
 /**
  * The maintenance commands that operators can run on a log. Only the leader changes the log, and a
@@ -39,6 +40,12 @@ export interface MaintenanceApi {
    * @param maySee without it, no consumer is named
    */
   retentionStatus(select?: SegmentSelection, maySee?: VisibilityCheck): readonly SegmentRetention[];
+  /** Lists the segments that retention would delete with these limits, or keep for consumers. */
+  dryRun(
+    limits: RetentionLimits,
+    select: SegmentSelection,
+    maySee: VisibilityCheck,
+  ): readonly SegmentRetention[];
   /** Returns the encryption keys that the log needs even without records. */
   stateKeys(): readonly string[];
   snapshots(): SnapshotStatus;

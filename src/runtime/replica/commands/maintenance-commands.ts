@@ -15,6 +15,7 @@ import { settingsInForce } from "../cluster-versions.ts";
 import type { Unprocessed, VisibilityCheck } from "../features/holds/consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { stateKeys } from "../features/encryption/stored-texts.ts";
+import type { RetentionLimits } from "../truncation/retention.ts";
 import type { Truncation } from "../truncation/truncation.ts";
 import { diskBytesOf, type LogStatistics } from "../observers/log-statistics.ts";
 import { OldestRecord } from "../observers/oldest-record.ts";
@@ -27,7 +28,7 @@ import {
   type SnapshotStatus,
 } from "./maintenance-api.ts";
 import type { Purges } from "../features/compaction/purges.ts";
-import { type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
+import { dryRunOf, type RetentionStatusInput, retentionStatusOf } from "./retention-status.ts";
 import type { Rolls } from "../truncation/rolls.ts";
 import { cleanupOf } from "./snapshot-cleanup.ts";
 import type { StoppedState } from "../features/state-machine/stopped-state.ts";
@@ -192,6 +193,15 @@ export class MaintenanceCommands implements MaintenanceApi {
     const found = retentionStatusOf(input, select, maySee);
     if (keys.length === 0) return found;
     return found.map((one) => ({ ...one, keyIds: keysOf(keys, one.segment) }));
+  }
+
+  dryRun(
+    limits: RetentionLimits,
+    select: SegmentSelection,
+    maySee: VisibilityCheck,
+  ): readonly SegmentRetention[] {
+    const input = { ...this.#truncation.retentionInput(), ...this.#retention.input(limits) };
+    return dryRunOf(input, this.#context.clock.wallMs(), select, maySee);
   }
 
   stateKeys(): readonly string[] {

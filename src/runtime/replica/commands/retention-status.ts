@@ -10,6 +10,7 @@ import {
 import type { DeletionPlan, Obstacle } from "../truncation/deletion-plan.ts";
 import type { SegmentReason, SegmentRetention, SegmentSelection } from "./maintenance-api.ts";
 import {
+  awaitedJob,
   bytesOf,
   decideRetention,
   hasRecords,
@@ -17,6 +18,7 @@ import {
   MAX_HELD_BACK_SEGMENTS,
   newestMs,
   onlyRemote,
+  reaches,
   retained,
   type RetentionDecision,
   type RetentionInput,
@@ -46,24 +48,52 @@ export function retentionStatusOf(
 
   return select([...input.compacted, ...onlyRemote(input), ...input.segments]).map((segment) => {
     const [reason, explanation] = why(input, survey, segment);
-    const goesAtWallMs = goesAt(input, segment, reason);
-    const status = {
+    const isUnprocessed = reaches(segment, survey.unprocessed);
+    const waits =
+      reaches(segment, survey.job) || (isUnprocessed && input.settings.retentionKeepUnprocessed);
+    return {
       segment,
       reason,
       explanation,
-      goesAtWallMs,
+      goesAtWallMs: waits ? undefined : goesAt(input, segment, reason),
       object: objects.get(segment.firstIndex),
+      ...(isUnprocessed && { unprocessedBytes: input.recordBytes(segment) ?? segment.bytes }),
     };
+  });
+}
 
-    if (segment.nextOffset <= (survey.unprocessed?.offset ?? Number.POSITIVE_INFINITY)) {
-      return status;
-    }
-    const hasJobs = segment.nextOffset > (survey.unprocessed?.jobsFrom ?? Number.POSITIVE_INFINITY);
-    return {
-      ...status,
-      unprocessedBytes: input.recordBytes(segment) ?? segment.bytes,
-      ...((input.settings.retentionKeepUnprocessed || hasJobs) && { goesAtWallMs: undefined }),
-    };
+/**
+ * Lists the segments that are beyond the limits: those that retention would delete within seconds,
+ * and then those that it would keep for consumers.
+ * @param wallMs stands in for the log time, which a new leader has yet to confirm
+ */
+export function dryRunOf(
+  given: RetentionInput,
+  wallMs: number,
+  select: SegmentSelection,
+  maySee: VisibilityCheck,
+): readonly SegmentRetention[] {
+  const now: RetentionInput = {
+    ...given,
+    nowMs: given.nowMs ?? wallMs,
+    // The leader would go on to measure the records, which are at most this large.
+    recordBytes: (segment) => given.recordBytes(segment) ?? segment.bytes,
+  };
+
+  // The leader ends an active segment that is too old, and decides again a moment later.
+  const rolls = decideRetention(now).roll !== undefined;
+  const segments = now.segments.map((one) =>
+    rolls || one.state === "closed" ? { ...one, state: "sealed" as const } : one,
+  );
+  const appliedIndex = segments.at(-1)?.lastIndex ?? now.appliedIndex;
+  const survey = surveyOf({ ...now, segments, appliedIndex }, maySee);
+
+  const { awaited, expired } = survey.decision;
+  return select([...expired.map(({ segment }) => segment), ...awaited]).map((segment) => {
+    const at = survey.expiredAt.get(segment);
+    const [reason, explanation] =
+      at === undefined ? survey.whyAwaited(segment) : whyExpired(expired[at]?.why);
+    return { segment, reason, explanation, goesAtWallMs: undefined, object: undefined };
   });
 }
 
@@ -81,13 +111,22 @@ interface Survey {
   readonly retainedBytes: number;
   readonly uncoveredBytes: number;
   readonly unprocessed: Unprocessed | undefined;
+  readonly job: Unprocessed | undefined;
   readonly awaited: ReadonlySet<SegmentStatus>;
-  readonly whyAwaited: string;
+  readonly whyAwaited: (segment: SegmentStatus) => Why;
 }
 
-function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey {
-  const unprocessed = input.unprocessed();
-  const decision = decideRetention({ ...input, unprocessed: () => unprocessed });
+function surveyOf(input: RetentionInput, maySee: VisibilityCheck): Survey {
+  const [unprocessed, job] = [input.unprocessed(), awaitedJob(input)];
+  const decision = decideRetention({
+    ...input,
+    unprocessed: () => unprocessed,
+    oldestJob: () => job,
+  });
+  // The slowest consumer may be a group, for which `retention.ms` does not wait.
+  const [ofSlowest = "", ofJob = ""] = [unprocessed, job].map(
+    (needed) => needed && unprocessedText(needed, maySee),
+  );
 
   const newerBytes = new Map<SegmentStatus, number>();
   let retainedBytes = 0;
@@ -104,8 +143,9 @@ function surveyOf(input: RetentionStatusInput, maySee: VisibilityCheck): Survey 
     retainedBytes,
     uncoveredBytes: bytesOf(uncovered(input)),
     unprocessed,
+    job,
     awaited: new Set(decision.awaited),
-    whyAwaited: unprocessed === undefined ? "" : unprocessedText(unprocessed, maySee),
+    whyAwaited: (segment) => ["unprocessed", reaches(segment, job) ? ofJob : ofSlowest],
   };
 }
 
@@ -130,15 +170,16 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
 
   const { decision, expiredAt } = survey;
   const at = expiredAt.get(segment) ?? -1;
-  if (at >= 0 && at < decision.goes) {
-    const limit = decision.expired[at]?.why;
-    return limit === "trimmed" ? TRIMMED : ["goes next", `${limit} no longer keeps it`];
-  }
+  if (at >= 0 && at < decision.goes) return whyExpired(decision.expired[at]?.why);
   if (at >= 0) return heldBack(input, decision);
 
-  if (survey.awaited.has(segment)) return ["unprocessed", survey.whyAwaited];
+  if (survey.awaited.has(segment)) return survey.whyAwaited(segment);
   if (compacted) return ["compacted", "a compaction wrote it; it may still hold replaced records"];
   return stays(input, survey, segment);
+}
+
+function whyExpired(limit: string | undefined): Why {
+  return limit === "trimmed" ? TRIMMED : ["goes next", `${limit} no longer keeps it`];
 }
 
 function inPlan(input: RetentionStatusInput, segment: SegmentStatus): Why | undefined {

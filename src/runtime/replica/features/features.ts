@@ -1,5 +1,6 @@
 import type { LogError } from "../../../common/errors.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import type { FollowerLag } from "../guards/follower-lag.ts";
 import type { LogReader } from "../reads/log-reader.ts";
 import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -28,6 +29,7 @@ interface ReplicaParts {
   readonly proposals: ProposalQueue;
   readonly settings: Settings;
   readonly rolls: Rolls;
+  readonly lag: FollowerLag;
   // These are functions, because the parts are built after the features.
   truncation(): Truncation;
   snapshotReceiver(): SnapshotReceiver;
@@ -78,6 +80,7 @@ export class Features {
     this.consumers = new StoredConsumers(context, proposals, reader.gate, {
       holdTaken: checkRetention,
       needsSource: (id) => replica.fitness().needsSource(id),
+      keepsUp: () => replica.lag.keepsUp,
     });
     this.cursors = new Cursors(context, proposals, reader.gate, this.consumers);
     this.queues = new Queues(context, proposals, reader.gate, this.consumers);

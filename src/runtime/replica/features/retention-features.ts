@@ -8,7 +8,11 @@ import { CommitAges } from "../guards/commit-ages.ts";
 import { emptiedTo, usesCompacted } from "../reads/log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
-import type { RetentionDecision, RetentionInput } from "../truncation/retention.ts";
+import type {
+  RetentionDecision,
+  RetentionInput,
+  RetentionLimits,
+} from "../truncation/retention.ts";
 import type { Rolls } from "../truncation/rolls.ts";
 import type { Purges } from "./compaction/purges.ts";
 import { ConsumerMonitor } from "./holds/consumer-monitor.ts";
@@ -86,12 +90,15 @@ export class RetentionFeatures {
     return true;
   }
 
-  /** The settings and the time as the features see them, and the facts that only they know. */
-  input(): Omit<RetentionInput, PlainFact> {
+  /**
+   * The settings and the time as the features see them, and the facts that only they know.
+   * @param limits replace those of the settings, for a dry run
+   */
+  input(limits?: RetentionLimits): Omit<RetentionInput, PlainFact> {
     const { log, state, compacted, clock, remote, time, leader } = this.#context;
     const isCompacted = usesCompacted(this.#context);
     const leads = leader.role === "leader";
-    const settings = withLongerSegments(settingsInForce(this.#context), state);
+    const settings = withLongerSegments({ ...settingsInForce(this.#context), ...limits }, state);
     const hasState = this.#context.embedded !== undefined || this.#stoppedState.isFound;
 
     return {
@@ -104,6 +111,7 @@ export class RetentionFeatures {
       nowMs: leads ? time.retentionMs(log.tail.timestamp) : clock.wallMs(),
       downtime: leads ? time.unconfirmedDowntime(log.tail.timestamp) : time.downtime,
       unprocessed: () => this.#watch.unprocessed(),
+      oldestJob: () => this.#watch.oldestJob(),
       recordBytes: (segment) => this.#held.recordBytes(segment),
     };
   }

@@ -1,5 +1,8 @@
 import type { ReplicaContext } from "../replica-context.ts";
 
+/** A busy follower is always a little behind, but not for this long. */
+const USUAL_LAG_MS = 1000;
+
 /** Tells how far, and for how long, a follower is behind what its leader has committed. */
 export class FollowerLag {
   readonly #context: ReplicaContext;
@@ -38,6 +41,11 @@ export class FollowerLag {
     return state.appliedIndex < this.#unappliedCommit.index
       ? clock.nowMs() - this.#unappliedCommit.sinceMs
       : 0;
+  }
+
+  /** Whether this node has heard from a leader, and lacks only its very latest commits. */
+  get keepsUp(): boolean {
+    return this.leaderCommit > 0 && this.hasCaughtUp && this.ms < USUAL_LAG_MS;
   }
 
   /** Whether this node has applied all entries that were committed when it started. */

@@ -62,9 +62,13 @@ export interface RetentionInput {
   readonly followers: readonly FollowerPosition[];
   /** Finds the oldest unprocessed record. It looks at all logs, so it is called only if needed. */
   readonly unprocessed: () => Unprocessed | undefined;
+  /** Finds the oldest job that has yet to run. It looks at all logs too. */
+  readonly oldestJob: () => Unprocessed | undefined;
   /** Returns the size of those entries of a segment that contain records, if it is known. */
   readonly recordBytes: (segment: SegmentStatus) => number | undefined;
 }
+
+export type RetentionLimits = Partial<Pick<LogSettings, "retentionBytes" | "retentionMs">>;
 
 type RollReason = "segment.ms" | "retention.ms" | "snapshot";
 
@@ -193,26 +197,37 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
 /**
  * Returns how many of the segments that exceed the size or age limit may be deleted now. With
  * `retention.keep.unprocessed`, a segment is kept if a queue or group has not processed all its
- * records. Without that setting, such a segment is kept only if the log's records alone (not
- * counting other entries) fit into `retention.bytes`, and if it is not too old or has a job to run.
+ * records. Without that setting, `retention.bytes` counts only the log's records for such a segment
+ * (not the other entries), and `retention.ms` waits for the jobs that have yet to run.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
-  const unprocessed = beyond.length > 0 ? input.unprocessed() : undefined;
-  if (unprocessed === undefined) return beyond.length;
-
-  const processed = beyond.filter(({ segment }) => segment.nextOffset <= unprocessed.offset).length;
+  if (beyond.length === 0) return 0;
   const { retentionBytes, retentionKeepUnprocessed } = input.settings;
-  if (retentionKeepUnprocessed || processed === beyond.length) return processed;
+  const unprocessed = input.unprocessed();
+  const processed = beyond.filter(({ segment }) => !reaches(segment, unprocessed)).length;
+  if (retentionKeepUnprocessed) return processed;
 
   // A segment whose record bytes are not measured yet counts as empty.
   const records = retained(input).map((one) => ({ ...one, bytes: input.recordBytes(one) ?? 0 }));
   const overLimit = retentionBytes === undefined ? 0 : countOverLimit(records, retentionBytes);
-  const { jobsFrom = Number.POSITIVE_INFINITY } = unprocessed;
-  const stays = beyond.findIndex(({ segment }, at) => {
-    const why = expiry(input, segment, at < Math.max(processed, overLimit));
-    return why === undefined || (why === "retention.ms" && segment.nextOffset > jobsFrom);
+
+  const job = awaitedJob(input);
+  const stays = beyond.findIndex(({ segment, why }, at) => {
+    const reason = at < processed ? why : expiry(input, segment, at < overLimit);
+    return reason === undefined || (reason === "retention.ms" && reaches(segment, job));
   });
   return stays < 0 ? beyond.length : stays;
+}
+
+/** Returns the job for which `retention.ms` waits, unless it waits for all consumers anyway. */
+export function awaitedJob({ oldestJob, settings }: RetentionInput): Unprocessed | undefined {
+  const waits = settings.retentionMs !== undefined && !settings.retentionKeepUnprocessed;
+  return waits ? oldestJob() : undefined;
+}
+
+/** Whether the segment ends after the record that a consumer needs. */
+export function reaches({ nextOffset }: SegmentStatus, needed: Unprocessed | undefined): boolean {
+  return needed !== undefined && nextOffset > needed.offset;
 }
 
 /** A cache that stays valid, because an input is immutable. */

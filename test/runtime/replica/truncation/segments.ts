@@ -51,6 +51,7 @@ export function inputOf(changes: Partial<RetentionInput> = {}): RetentionInput {
     nowMs: NOW_MS,
     followers: [],
     unprocessed: () => undefined,
+    oldestJob: () => undefined,
     recordBytes: ({ bytes }) => bytes,
     ...changes,
   };

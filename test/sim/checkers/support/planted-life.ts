@@ -169,6 +169,12 @@ export const LIFE: readonly OptionOverrides[] = [
     message: "n2 trims to 3, but offset 2 is not processed",
   },
   {
+    check: "unprocessed-kept",
+    title: "retention by age passes a job",
+    plant: trimmed({ retentionBytes: undefined, retentionMs: 1, committedMs: -1, oldestJob: 2 }),
+    message: "n2 trims to 3, but offset 2 is not processed",
+  },
+  {
     check: "retention",
     title: "a trim goes further than the operator requested",
     plant: trimmed({ retentionBytes: undefined, retentionMs: undefined }, [2]),

@@ -51,7 +51,7 @@ export class ConsumerMonitor {
     const { holds, logStartOffset: start } = this.#context.state;
     const { complete = this.#areOthersReplayed(), logs = [] } = holds.consumerLogs ?? {};
     if (!complete || this.#mayMissGroups() || logs.some((log) => this.#isBehind(log))) {
-      return { offset: start, by: "unknown", jobsFrom: start };
+      return { offset: start, by: "unknown" };
     }
 
     const consumers = this.#logIds(logs).flatMap((id) => this.#consumersIn(id));
@@ -66,8 +66,27 @@ export class ConsumerMonitor {
     }
 
     const slowest = consumers.reduce((slow, next) => (next.offset < slow.offset ? next : slow));
-    const jobsFrom = Math.min(...consumers.flatMap((one) => one.jobsFrom?.() ?? []));
-    return { offset: Math.max(start, slowest.offset), by: slowest, jobsFrom };
+    return { offset: Math.max(start, slowest.offset), by: slowest };
+  }
+
+  /**
+   * Returns the oldest job that has yet to run, or undefined if no queue reads this log. A queue is
+   * created without a hold, so a copy of any log that is behind may lack one.
+   */
+  oldestJob(): Unprocessed | undefined {
+    const { logRef, neighbour, state } = this.#context;
+    const start = state.logStartOffset;
+    const ids = this.#logIds([]);
+    if (ids.some((id) => id !== logRef.id && neighbour(id)?.isCurrent !== true)) {
+      return { offset: start, by: "unknown" };
+    }
+
+    let oldest: Unprocessed | undefined;
+    for (const by of ids.flatMap((id) => this.#consumersIn(id))) {
+      const offset = Math.max(start, by.oldestJobToRun?.() ?? Number.POSITIVE_INFINITY);
+      if (offset < (oldest?.offset ?? Number.POSITIVE_INFINITY)) oldest = { offset, by };
+    }
+    return oldest;
   }
 
   /**

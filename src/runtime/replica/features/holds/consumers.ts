@@ -9,8 +9,8 @@ export interface Consumer {
   readonly log: LogRef;
   /** The offset of the oldest record that the consumer has not processed. */
   readonly offset: number;
-  /** Returns the offset of a queue's oldest job that is still to run. */
-  readonly jobsFrom?: () => number;
+  /** Returns the offset of a queue's oldest job that has yet to run. */
+  readonly oldestJobToRun?: () => number;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;
   /** True for a group whose member may only inspect the log. */
@@ -27,8 +27,6 @@ export interface Unprocessed {
   readonly offset: number;
   /** The slowest consumer, or `unknown` if this node may not know all consumers yet. */
   readonly by: Consumer | "no consumer" | "only observers" | "unknown";
-  /** The offset of the oldest job that is still to run. `retention.ms` always waits for it. */
-  readonly jobsFrom?: number;
 }
 
 /**
@@ -40,6 +38,8 @@ export interface SiblingLog {
   readonly state: LogState;
   /** Whether this node has applied all entries that the log had on disk when the node started. */
   readonly isReplayed: boolean;
+  /** Whether this node leads the log, or keeps up with the commits of its leader. */
+  readonly isCurrent: boolean;
   /** Resolves when `state` has every entry that was committed before the call. */
   catchUp(limitMs?: number): Promise<void>;
   /**

@@ -7,7 +7,7 @@ import { findLog } from "../../../../statemachine/catalogue.ts";
 import { type Cursor, isGroup, isObserver } from "../../../../statemachine/cursors.ts";
 import type { Hold, HoldControl } from "../../../../statemachine/holds.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
-import type { Queue } from "../../../../statemachine/queues.ts";
+import { type Queue, stateOf } from "../../../../statemachine/queues.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
 import { requireFeature } from "../../cluster-versions.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
@@ -42,6 +42,8 @@ interface Listener extends Pick<SiblingLog, "holdTaken"> {
    * the leadership of this log to another node.
    */
   needsSource(id: LogId): void;
+  /** Whether this node, as a follower, has applied what its leader has committed. */
+  keepsUp(): boolean;
 }
 
 /**
@@ -78,6 +80,12 @@ export class StoredConsumers implements SiblingLog {
     return this.state.appliedIndex >= this.#lastIndexAtStart;
   }
 
+  get isCurrent(): boolean {
+    const { leaderId, role } = this.#context.leader;
+    if (role === "leader") return this.#proposals.open;
+    return leaderId !== undefined && this.#listener.keepsUp();
+  }
+
   holdTaken(): void {
     this.#listener.holdTaken();
   }
@@ -100,8 +108,8 @@ export class StoredConsumers implements SiblingLog {
       const { definition } = queue;
       if ((definition.source ?? log.id) !== source) continue;
       const name = () => new QueueTexts(context, definition.hash).decrypt(definition.name);
-      const jobsFrom = () => oldestJobToRun(queue, start);
-      found.push({ kind: "queue", log, offset: oldestJob(queue, start), jobsFrom, name });
+      const oldestJobToRun = () => oldestToRun(queue, start);
+      found.push({ kind: "queue", log, offset: oldestJob(queue, start), oldestJobToRun, name });
     }
 
     for (const cursor of state.cursors.all()) {
@@ -316,13 +324,12 @@ function oldestJob({ jobs, next }: Queue, start: number): number {
 }
 
 /**
- * One job that has used up its attempts must not keep all later records for ever. Nor must a queue
- * that the log has already left behind, as one that was abandoned under an earlier release.
+ * Like `oldestJob`, but skips the parked jobs, so that one failure does not keep all later records.
+ * In a queue that is ordered by key they count, because their loss would stop that queue.
  */
-function oldestJobToRun({ definition, jobs, next }: Queue, start: number): number {
-  if (next < start) return Number.POSITIVE_INFINITY;
-  for (const { offset, step } of jobs.values(start)) {
-    if (step !== "park" || definition.byKey) return offset;
+function oldestToRun({ definition, jobs, next }: Queue, start: number): number {
+  for (const job of jobs.values(start)) {
+    if (stateOf(job) !== "parked" || definition.byKey) return job.offset;
   }
   return next;
 }

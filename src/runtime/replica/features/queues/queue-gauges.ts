@@ -48,11 +48,6 @@ const LEADER_GAUGES: readonly LeaderGauge[] = [
     oldestDueSeconds,
   ],
   [
-    "queue_expiring_jobs",
-    "Delayed jobs whose records retention.ms may delete before they are due",
-    ({ sourceSurvey }) => sourceSurvey?.expiring(),
-  ],
-  [
     "queue_blocked",
     "1 if a full window holds jobs back while workers are idle",
     (status, one) =>

@@ -3,8 +3,6 @@ import type { LogId } from "../../../../common/log-id.ts";
 import type { OpenJob } from "../../../../statemachine/open-jobs.ts";
 import type { Holder, QueueSettings } from "../../../../statemachine/queue-controls.ts";
 import type { JobState, Queue } from "../../../../statemachine/queues.ts";
-import type { LogSettings } from "../../../../statemachine/settings.ts";
-import type { SegmentStatus } from "../../../../storage/types.ts";
 import type { Job, JobId } from "../../../../wire/messages/log-messages.ts";
 import type { AppendBatch } from "../../appends/append-api.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
@@ -160,18 +158,12 @@ export type QueueCommand =
   | { readonly kind: "change"; readonly settings: Partial<QueueSettings> }
   | { readonly kind: "delete" };
 
-export interface SourceLog {
-  readonly reader: ReadApi;
-  readonly settings: LogSettings | undefined;
-  readonly segments: () => readonly SegmentStatus[];
-}
-
 /**
- * Returns this node's replica of the log from which a queue reads its jobs. If `source` is
+ * Returns this node's reader of the log from which a queue reads its jobs. If `source` is
  * undefined, that is the log that stores the queue itself.
  * @throws LogError
  */
-export type SourceOf = (source: LogId | undefined) => SourceLog;
+export type SourceOf = (source: LogId | undefined) => ReadApi;
 
 /**
  * The result of scanning the log from which a queue reads its jobs. The scan also covers the jobs
@@ -184,8 +176,6 @@ export interface SourceSurvey {
    * future.
    */
   readonly unopenedDueMs: number | undefined;
-  /** Counts the delayed jobs that may be deleted by `retention.ms` before they are due. */
-  readonly expiring: () => number;
 }
 
 export interface QueueStatus {

@@ -1,13 +1,12 @@
 import { sleep } from "../../../../common/scope.ts";
-import { isDelayed, type Queue } from "../../../../statemachine/queues.ts";
-import { deletes } from "../../../../statemachine/settings.ts";
+import type { Queue } from "../../../../statemachine/queues.ts";
 import { frameRecords } from "../../../../wire/records/frame-records.ts";
 import { FRESH_MS, Lookups } from "../../reads/lookups.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { runAtIn } from "./job-opener.ts";
 import { readPage } from "./job-records.ts";
-import type { SourceLog, SourceOf, SourceSurvey } from "./queues-api.ts";
+import type { SourceOf, SourceSurvey } from "./queues-api.ts";
 
 const RANGE_BYTES = 64 << 10;
 /**
@@ -15,12 +14,6 @@ const RANGE_BYTES = 64 << 10;
  * to run.
  */
 const MAX_RANGES = 4096;
-/**
- * A queue counts its *expiring* jobs, which retention may delete before they run. Counting visits
- * every unfinished job, so the result is cached. The cache lasts longer for a larger queue: the
- * time in milliseconds is the number of unfinished jobs divided by this constant.
- */
-const JOBS_PER_MS = 20;
 
 /** A summary of the records from offset `from` up to `end`, which were fetched by one read. */
 interface RangeSummary {
@@ -28,18 +21,12 @@ interface RangeSummary {
   readonly end: number;
   readonly lastTimestamp: number;
   readonly dueMs: number;
-  readonly expiring: number;
 }
 
-/**
- * The cached results of scanning one queue's source log. They are discarded when that log's
- * retention changes.
- */
+/** The cached results of scanning one queue's source log. */
 interface SurveyCache {
-  readonly keptMs: number;
   ranges: readonly RangeSummary[];
   highWatermark?: number;
-  open?: { readonly expiring: number; readonly atMs: number };
   latest?: { readonly survey: SourceSurvey; readonly next: number; readonly atMs: number };
 }
 
@@ -80,22 +67,13 @@ export class SourceSurveys {
   }
 
   async #survey(queue: Queue, sourceOf: SourceOf): Promise<void> {
-    const source = sourceOf(queue.definition.source);
-    const keptMs = keptMsOf(source);
-    const known = this.#caches.get(queue);
-    const cache: SurveyCache = known?.keptMs === keptMs ? known : { keptMs, ranges: [] };
+    const reader = sourceOf(queue.definition.source);
+    const cache = this.#caches.get(queue) ?? { ranges: [] };
     this.#caches.set(queue, cache);
 
     const { next } = queue;
-    const unopenedDueMs = await this.#earliestDue(source.reader, next, cache);
-    const unopened = cache.ranges.reduce((sum, range) => sum + range.expiring, 0);
-    const expiring = (): number => unopened + this.#expiringOpenJobs(queue, source, cache);
-
-    cache.latest = {
-      survey: { unopenedDueMs, expiring },
-      next,
-      atMs: this.#context.clock.nowMs(),
-    };
+    const unopenedDueMs = await this.#earliestDue(reader, next, cache);
+    cache.latest = { survey: { unopenedDueMs }, next, atMs: this.#context.clock.nowMs() };
   }
 
   /**
@@ -127,7 +105,7 @@ export class SourceSurveys {
       let range = known[0]?.from === from ? known.shift() : undefined;
       if (range === undefined) {
         if (ranges.length > 0) await sleep(this.#context.scheduler, 0, this.#signal);
-        range = await this.#read(reader, from, known[0]?.from ?? highWatermark, cache.keptMs);
+        range = await this.#read(reader, from, known[0]?.from ?? highWatermark);
       }
 
       ranges.push(range);
@@ -138,7 +116,7 @@ export class SourceSurveys {
     return dueMs;
   }
 
-  async #read(reader: ReadApi, from: number, to: number, keptMs: number): Promise<RangeSummary> {
+  async #read(reader: ReadApi, from: number, to: number): Promise<RangeSummary> {
     const page = await this.#lookups.turns.run(() =>
       readPage(reader, from, RANGE_BYTES, this.#signal),
     );
@@ -146,51 +124,14 @@ export class SourceSurveys {
 
     let dueMs = Number.POSITIVE_INFINITY;
     let lastTimestamp = 0;
-    let expiring = 0;
     for (const record of page.frames.flatMap(frameRecords)) {
       if (record.offset < from || record.offset >= end) continue;
       const runAt = runAtIn(record, this.#context.state.clusterVersion, record.timestamp);
       const delayMs = typeof runAt === "number" ? Math.max(0, runAt - record.timestamp) : 0;
       lastTimestamp = record.timestamp;
       dueMs = Math.min(dueMs, lastTimestamp + delayMs);
-      if (delayMs > keptMs) expiring++;
     }
 
-    return { from, end, lastTimestamp, dueMs, expiring };
+    return { from, end, lastTimestamp, dueMs };
   }
-
-  #expiringOpenJobs(queue: Queue, source: SourceLog, cache: SurveyCache): number {
-    const { keptMs, open } = cache;
-    if (keptMs === Number.POSITIVE_INFINITY) return 0;
-    const { clock } = this.#context;
-    const atMs = clock.nowMs();
-    if (open !== undefined && atMs - open.atMs < Math.floor(queue.jobs.size / JOBS_PER_MS)) {
-      return open.expiring;
-    }
-    cache.open = { expiring: countExpiring(queue, source, keptMs, clock.wallMs()), atMs };
-    return cache.open.expiring;
-  }
-}
-
-/** Returns how long retention keeps the record of an unfinished job. */
-function keptMsOf({ settings }: SourceLog): number {
-  const expires = settings !== undefined && deletes(settings) && !settings.retentionKeepUnprocessed;
-  return (expires ? settings.retentionMs : undefined) ?? Number.POSITIVE_INFINITY;
-}
-
-function countExpiring({ jobs }: Queue, source: SourceLog, keptMs: number, nowMs: number): number {
-  const segments = source.segments();
-  let at = 0;
-  let count = 0;
-  for (const job of jobs.values()) {
-    if (!isDelayed(job, nowMs)) continue;
-    while ((segments[at]?.nextOffset ?? Number.POSITIVE_INFINITY) <= job.offset) at++;
-
-    // A job does not store its record's timestamp. The record is no newer than `job.sinceMs` or
-    // than the end of its segment, so use the earlier of these two times.
-    const appendedMs = Math.min(job.sinceMs, segments[at]?.lastTimestamp ?? job.sinceMs);
-    if (job.sinceMs + job.delayMs > appendedMs + keptMs) count++;
-  }
-
-  return count;
 }

@@ -49,6 +49,51 @@ async function started(records: number, options: Partial<SimulationOptions> = {}
 
 const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 1 };
 
+describe("retention.ms", () => {
+  it.each([
+    ["local", {}],
+    ["remote", REMOTE],
+  ])("waits for jobs in %s segments, and reports it, but size does not", async (_, settings) => {
+    const options = { nodes: 1, remoteStorage: true };
+    const { cluster, replicaOf, set, settledStart, simulation } = await started(5, options);
+    await RawWorker.join(cluster, { places: 1 });
+    await set({ ...settings, retentionMs: 1000 });
+    await simulation.runFor(30_000);
+    expect(await settledStart()).toBe(0);
+    const { problems = [] } = (await cluster.leaderOf(SOURCE)).status();
+    expect(problems.map(({ kind }) => kind)).toContain("retentionHeld");
+    const held = (await replicaOf(SOURCE)).maintenance.retentionStatus();
+    expect(held.filter(({ reason }) => reason === "unprocessed").at(-1)).toMatchObject({
+      goesAtWallMs: undefined,
+    });
+
+    await set({ retentionBytes: 6000 });
+    expect(await settledStart()).toBe(2);
+  });
+
+  it("waits while the leader's copy of another log may lack a queue", async () => {
+    const muted = new Set<string>();
+    const { cluster, other, replicaOf, set, settledStart, simulation } = await started(2, {
+      ports: (nodeId, ports) => (nodeId === "n3" ? withMutedLogs(ports, muted) : ports),
+    });
+    const leadAt = async (id: string, nodeId: string) =>
+      cluster.result((await replicaOf(id)).transfer.request(cluster.host(nodeId).nodeId));
+    await leadAt(other, "n1");
+    await leadAt(SOURCE, "n3");
+    await simulation.runFor(500);
+
+    muted.add(other);
+    await cluster.result((await replicaOf(other)).settings.change({ segmentMs: 3_600_000 }));
+    await set({ retentionMs: 1000 });
+    await simulation.runFor(40_000);
+    expect(await settledStart()).toBe(0);
+
+    muted.clear();
+    await simulation.runFor(10_000);
+    expect(await settledStart()).toBe(2);
+  });
+});
+
 describe("retention.bytes", () => {
   it.each([
     ["local", {}],

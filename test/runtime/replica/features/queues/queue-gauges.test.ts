@@ -83,15 +83,4 @@ describe("The metrics of a queue", () => {
     await append(1);
     expect(await gauges()).toMatchObject({ blocked: 0, over_budget: 1 });
   });
-
-  it("count the jobs that retention would delete before their time, open or not", async () => {
-    const { append, configure, gauges } = await start(2);
-    await append(1, HOUR_MS);
-    await append(3, 3 * HOUR_MS);
-    expect(await gauges()).toMatchObject({ expiring_jobs: 0 });
-    await configure({ retentionMs: 2 * HOUR_MS });
-    expect(await gauges()).toMatchObject({ expiring_jobs: 3 });
-    await configure({ retentionKeepUnprocessed: true });
-    expect(await gauges()).toMatchObject({ expiring_jobs: 0 });
-  });
 });

@@ -60,9 +60,9 @@ describe("retention.ms", () => {
     await set({ ...settings, retentionMs: 1000 });
     await simulation.runFor(30_000);
     expect(await settledStart()).toBe(0);
-    const { problems = [] } = (await cluster.leaderOf(SOURCE)).status();
-    expect(problems.map(({ kind }) => kind)).toContain("retentionHeld");
-    const held = (await replicaOf(SOURCE)).maintenance.retentionStatus();
+    const { maintenance, reports } = await replicaOf(SOURCE);
+    expect(reports.problems()).toMatchObject([{ kind: "retentionHeld" }]);
+    const held = maintenance.retentionStatus();
     expect(held.filter(({ reason }) => reason === "unprocessed").at(-1)).toMatchObject({
       goesAtWallMs: undefined,
     });

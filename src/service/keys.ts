@@ -7,7 +7,7 @@ import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
-import { partitionsBeside } from "./logs.ts";
+import { partitionsBeside } from "./partitions-beside.ts";
 import {
   frameBytes,
   offsetAfterFrames,

@@ -26,7 +26,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./context.ts";
 import { lastOfKey, lastRecords } from "./last-of-key.ts";
-import { partitionsBeside } from "./logs.ts";
+import { partitionsBeside } from "./partitions-beside.ts";
 import type { ReaderShare } from "./reader-budget.ts";
 
 export const NO_FRAMES = new Uint8Array(0);

@@ -12,7 +12,7 @@ import { recordBytesIn } from "../wire/records/frame-records.ts";
 import type { ServiceContext } from "./context.ts";
 import type { KeySubscription } from "./key-dispatcher.ts";
 import { KeyHistoryTail, KeySelection } from "./keys.ts";
-import { partitionsBeside } from "./logs.ts";
+import { partitionsBeside } from "./partitions-beside.ts";
 import {
   endsOf,
   frameBytes,

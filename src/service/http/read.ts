@@ -12,7 +12,7 @@ import { type Query, queryOf } from "./query.ts";
 import { refuseWholeTopic } from "./url.ts";
 import { getKey } from "../keys.ts";
 import { lastOfKey, lastRecords } from "../last-of-key.ts";
-import { partitionsBeside } from "../logs.ts";
+import { partitionsBeside } from "../partitions-beside.ts";
 import type { ReaderShare } from "../reader-budget.ts";
 import { tailMessages } from "../tail.ts";
 

@@ -134,9 +134,9 @@ function statOf(name: string): Promise<BigIntStats | undefined> {
 function sharedFile({ directory }: Place, name: string): FatalError {
   return new FatalError(
     "config",
-    `${path.join(directory, name)} is linked with another file, as after cp -al, so a write would ` +
-      `change both (nothing was changed); next: copy ${directory} with cp -RL and use that copy ` +
-      "in its place, or delete the linked copy if you do not need it",
+    `${path.join(directory, name)} is linked with another file, as after cp -al, so a write ` +
+      `would change both (nothing was changed); next: copy ${directory} with cp -RL and use that ` +
+      "copy in its place, or delete the linked copy if you do not need it",
   );
 }
 

@@ -39,7 +39,7 @@ describe("the place of a node", () => {
     expect(await place()).not.toBe(before);
   });
 
-  it("changes if a snapshot of its disk runs at another address, or on another machine", async () => {
+  it("changes if a snapshot of its disk runs at another address or machine", async () => {
     const places = [
       await place(),
       await place({ peerAddress: "n1.staging.svc:7201" }),

@@ -1,7 +1,7 @@
 import type { Hash } from "node:crypto";
 import { assert } from "../../common/assert.ts";
 import { type File, type FileSystem, withFile } from "./file-system.ts";
-import { directoryOf } from "./layout.ts";
+import { directoryOf, join } from "./layout.ts";
 
 /**
  * Replaces a file atomically: writes the new file as `beside`, which must not exist, and renames it
@@ -94,4 +94,23 @@ export async function copyBytes(from: File, to: File, start: number, end: number
     await from.read(piece, at);
     await to.write([piece], at);
   }
+}
+
+/** Copies the wanted files of a folder, and makes the copies durable. */
+export async function copyFiles(
+  fileSystem: FileSystem,
+  from: string,
+  to: string,
+  isWanted: (name: string) => boolean,
+): Promise<void> {
+  await fileSystem.makeDirectory(to);
+  for (const name of ((await fileSystem.list(from)) ?? []).filter(isWanted)) {
+    await withFile(fileSystem, join(from, name), "read", (source) =>
+      withFile(fileSystem, join(to, name), "create", async (target) => {
+        await copyBytes(source, target, 0, await source.size());
+        await target.sync();
+      }),
+    );
+  }
+  await fileSystem.syncDirectory(to);
 }

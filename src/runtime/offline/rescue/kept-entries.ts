@@ -2,11 +2,10 @@
 // rescue keeps them as segments in a folder `cut-…`, which `balsa dump` reads.
 import type { Frame } from "../../../common/frame.ts";
 import { type FileSystem, withFile } from "../../../storage/disk/file-system.ts";
-import { exists } from "../../../storage/disk/files.ts";
+import { copyFiles, exists } from "../../../storage/disk/files.ts";
 import { join, keptCutName, LOG_DIRECTORY } from "../../../storage/disk/layout.ts";
 import { segmentStem } from "../../../storage/log/segment-files.ts";
 import type { LogPlace, OpenedLog } from "./opened-log.ts";
-import { copyFiles } from "./place-copy.ts";
 
 /** Keeps the segments that a cut before `index` will shorten or delete. */
 export function keepCutSegments({ log, place, ports }: OpenedLog, index: number): Promise<void> {

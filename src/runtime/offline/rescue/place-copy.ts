@@ -1,7 +1,7 @@
 import { NO_CONTENTS, restoreLog } from "../../../storage/backup/restore-log.ts";
 import { isCompactedName, manifestIndex } from "../../../storage/compaction/manifest.ts";
-import { type FileSystem, withFile } from "../../../storage/disk/file-system.ts";
-import { copyBytes, exists } from "../../../storage/disk/files.ts";
+import type { FileSystem } from "../../../storage/disk/file-system.ts";
+import { copyFiles, exists } from "../../../storage/disk/files.ts";
 import { IDENTITY_FORMAT } from "../../../storage/disk/identity.ts";
 import {
   CUT_FILE,
@@ -85,22 +85,4 @@ async function moveAside(fileSystem: FileSystem, path: string): Promise<string> 
     await fileSystem.syncDirectory(directoryOf(path));
     return aside;
   }
-}
-
-export async function copyFiles(
-  fileSystem: FileSystem,
-  from: string,
-  to: string,
-  isWanted: (name: string) => boolean,
-): Promise<void> {
-  await fileSystem.makeDirectory(to);
-  for (const name of ((await fileSystem.list(from)) ?? []).filter(isWanted)) {
-    await withFile(fileSystem, join(from, name), "read", (source) =>
-      withFile(fileSystem, join(to, name), "create", async (target) => {
-        await copyBytes(source, target, 0, await source.size());
-        await target.sync();
-      }),
-    );
-  }
-  await fileSystem.syncDirectory(to);
 }

@@ -101,7 +101,8 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
     ...(kinds.some(({ trigger }) => trigger === true) && {
       journalBytes: Math.max(journalBytes(drawn), OVERLOADED_JOURNAL_BYTES),
     }),
-    ...(isLight && random.next() < ONE_SEGMENT_SHARE && { segmentBytes: 1 << 20 }),
+    // Named logs are created with a retention that is smaller than such a segment.
+    ...(isLight && !has("logs") && random.next() < ONE_SEGMENT_SHARE && { segmentBytes: 1 << 20 }),
     fewClients: isLight,
     compression: has("compression"),
     encryption: has("encryption"),

@@ -86,9 +86,10 @@ describe("the commands for the files of a cluster with many logs", () => {
     const bytes = readFileSync(segment);
     bytes[bytes.indexOf("createLog")] = 0;
     writeFileSync(segment, bytes);
-    expect(await succeed("segments list old/n3")).toMatch(
-      /is left out.*entry \d+ .* is unreadable/s,
-    );
+    expect(await run("segments list old/n3")).toMatchObject({
+      code: 8,
+      stderr: expect.stringMatching(/is left out.*entry \d+ is unreadable/s),
+    });
     for (const name of readdirSync(cluster.path("store"))) {
       if (name.endsWith(".backup")) writeFileSync(cluster.path("store", name), "");
     }

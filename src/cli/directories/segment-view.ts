@@ -4,6 +4,7 @@ import { COMPACTION_RUNS } from "../../runtime/replica/commands/maintenance-api.
 import { keysOf } from "../../runtime/replica/features/encryption/encryption.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { holdsSnapshots } from "../../storage/recovery/dump.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { listCompacted, listSegments } from "../../storage/recovery/list.ts";
 import type { WireSegmentOutlook } from "../../wire/messages/admin-messages.ts";
@@ -65,7 +66,8 @@ export async function segmentsIn(
   const views = compacted.map((segment) => ({ ...segment, state: "compacted" }));
   const unread: number[] = [];
   const state = await stateIn(path, journals, (index) => unread.push(index));
-  if (state !== undefined && unread.length > 0) {
+  // A single file, or a folder of segments, need not begin with the first entry.
+  if (unread.length > 0 && (state !== undefined || (await holdsSnapshots(nodeFileSystem, path)))) {
     reportPartial(path, `entry ${unread[0]} is unreadable, so records and keys may be missing`);
   }
   return withKeys(state, [...views, ...segments.map(withRecords)]);

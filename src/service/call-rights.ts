@@ -18,6 +18,7 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Rule>> = {
   DelayLimit: "append",
   FindAppends: "append",
   OpenName: "append",
+  CheckRepeat: "append",
   JoinGroup: "read",
   Names: "inspect",
   SeekGroup: "read",

@@ -9,7 +9,7 @@ import type {
   GroupPlace,
 } from "../runtime/replica/features/cursors/cursors-api.ts";
 import type { KafkaGroupsApi } from "../runtime/replica/features/cursors/kafka-groups-api.ts";
-import { lastOffsetOf, type SourceId } from "../statemachine/cursors.ts";
+import type { SourceId } from "../statemachine/cursors.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   ForgetNameRequest,
@@ -44,8 +44,9 @@ export async function openName(
   const { cursors } = log.replica();
   const opened = await cursors.open("producer", name, { holder, resumes });
   const { id, epoch, next, term, barrier } = opened;
-  const lastOffset = lastOffsetOf(cursors.find("producer", name) ?? { latest: [] });
-  return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier, lastOffset };
+  const batch = cursors.find("producer", name)?.latest.at(-1);
+  const last = { lastBatchOffset: batch?.offset, lastBatchSequence: batch?.sequence };
+  return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier, ...last };
 }
 
 /** Handles `Names`: lists the producers and groups, with the log's offsets for computing lag. */

@@ -28,6 +28,7 @@ import { answerBytes, getKey } from "./keys.ts";
 import { addPartitions, createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
 import { changeMember, members, preferLeaders } from "./members.ts";
 import { forgetName, joinGroup, names, openName, seekGroup } from "./cursors.ts";
+import { checkRepeat } from "./repeats.ts";
 import { PendingAppends } from "./pending-appends.ts";
 import { changeQueue, delayLimit, deleteQueue, dropJobs, queues, retryJobs } from "./queues.ts";
 import { entry, findAppends, locate, offsets, read } from "./read.ts";
@@ -167,6 +168,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     Append: unary((context, request, _signal, call) => append(context, pending, request, call)),
     AppendStream: duplex((context, call) => appendStream(context, pending, call)),
     OpenName: unary(openName),
+    CheckRepeat: unary(checkRepeat),
     JoinGroup: duplex(joinGroup),
     Names: unary(names),
     SeekGroup: unary(seekGroup),

@@ -69,6 +69,7 @@ const LACKS: ReadonlyMap<string, string> = new Map(
     DropJobs: NO_QUEUES,
     DeleteQueue: NO_QUEUES,
     ChangeQueue: "cannot pause or change a queue",
+    CheckRepeat: "cannot compare a repeated input",
     DelayLimit: "runs a delayed job at once",
   } satisfies Partial<Record<CallName, string>>),
 );

@@ -15,19 +15,18 @@ async function valuesOf(key: string): Promise<string> {
 }
 
 describe("balsa append", () => {
-  it("stores a file from Excel byte for byte, with one warning that names the fix", async () => {
+  it("stores the lines of a file from Excel without its mark and its returns", async () => {
     const input = "\uFEFFo-1,tea\r\no-2,coffee\r\n";
     const { code, stderr } = await single.balsa(["append", "-q", "-k", "excel"], { input });
-    expect(code).toBe(0);
-    expect(stderr).toMatch(
-      /^warning: .*byte order mark and has \\r.*tail -c \+4 \| tr -d '\\r'\n$/,
-    );
-    expect(await valuesOf("excel")).toBe(input);
+    expect([code, stderr]).toEqual([0, ""]);
+    expect(await valuesOf("excel")).toBe("o-1,tea\no-2,coffee\n");
   });
 
-  it("warns of lines that lack the delimiter of the key", async () => {
-    const { stderr } = await single.balsa(["append", "-K", ","], { input: "a,1\nb;2\nc;3\n" });
-    expect(stderr).toContain("warning: 2 records got no key, first line 2");
+  it("ends at a line that lacks the delimiter of the key, and says where to go on", async () => {
+    const input = "a,1\nb;2\nc,3\n";
+    const { code, stderr } = await single.balsa(["append", "-K", ","], { input });
+    expect([code, stderr]).toEqual([3, expect.stringMatching(/line 2 has no key.*record 2/s)]);
+    expect(await valuesOf("a")).toBe("1\n");
   });
 
   it("writes a prefix when its node is paused, and the rest when it is repeated", async () => {
@@ -73,13 +72,14 @@ describe("balsa append", () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining("continue with record 3")]);
   });
 
-  it("warns if the input ends before the known sequence, or begins after a gap", async () => {
+  it("refuses another input under a producer's name, and warns of a gap", async () => {
     const words = ["append", "-q", "--producer", "short", "--sequence"];
     await single.balsa([...words, "0", "a", "b", "c"]);
-    const short = await single.balsa([...words, "0", "x"]);
-    expect(short.stderr).toContain('only 1 record, but the log knows "short" up to sequence 2');
-    const json = await single.balsa([...words, "0", "x", "--json"]);
-    expect(JSON.parse(json.stdout.toString())).toMatchObject({ skipped: 1, beyondInput: 2 });
+
+    const other = await single.balsa([...words, "0", "x"]);
+    expect(other.code).toBe(3);
+    expect(other.stderr).toMatch(/belongs to another input.*nothing was appended/s);
+
     const late = await single.balsa([...words, "7", "x"]);
     expect(late.stderr).toContain("the input began at 7");
   });

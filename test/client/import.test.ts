@@ -195,11 +195,11 @@ describe("An import", () => {
     expect(await result).toMatchObject({ error: { code: "TIMEOUT" }, acknowledged: 1, unknown: 1 });
   });
 
-  it("skips the records that the log has, and counts those beyond the input", async () => {
+  it("skips the records that the log has, and refuses an input that ends before", async () => {
     for (const { cursors } of cluster.nodes) await cursors.open("producer", "imp", { next: 3 });
     const named = { name: "imp", sequence: 0 };
-    expect(await run(numbers(2), named)).toMatchObject({ skipped: 2, beyondInput: 1 });
-    expect(await run(numbers(5), named)).toMatchObject({ skipped: 3, beyondInput: 0 });
+    expect(await run(numbers(2), named)).toMatchObject({ end: "failed", skipped: 0 });
+    expect(await run(numbers(5), named)).toMatchObject({ end: "complete", skipped: 3 });
     expect(logOf(n1)).toEqual([3, 4]);
   });
 });

@@ -22,8 +22,8 @@ export const CLIENT_BUGS: readonly Mutant[] = [
       },
       {
         file: "client/producer/import.ts",
-        find: "new Import(producer, options)",
-        replace: "new Import(producer, { ...options, silenceMs: undefined })",
+        find: "new Import(client, producer, options)",
+        replace: "new Import(client, producer, { ...options, silenceMs: undefined })",
       },
       {
         file: "client/producer/import.ts",

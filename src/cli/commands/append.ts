@@ -369,7 +369,7 @@ class AppendRun {
   }
 
   #printSummary(result: ImportResult): void {
-    const { skipped, unacknowledged, beyondInput } = result;
+    const { skipped, unacknowledged } = result;
     const ofKeys = this.#json instanceof JsonObjects ? this.#json.warning : undefined;
     const warnings = [importWarning(result, this.#args) ?? [], ofKeys ?? []].flat();
     warnings.push(...this.#notes.warnings);
@@ -379,7 +379,6 @@ class AppendRun {
         ...this.#progress.summary(),
         skipped: skipped || undefined,
         unacknowledged,
-        beyondInput: beyondInput || undefined,
         warning: warnings.join("; ") || undefined,
       });
       // If acknowledgements go to stdout, the summary goes to stderr so that it is not taken for

@@ -427,3 +427,10 @@ export class Retries {
     return abandonedCallError(end, this.#last, this.#elapsedMs);
   }
 }
+
+/** Whether waiting for the cluster can help a named producer that got this error. */
+export function isOutage(error: LogError): boolean {
+  return (
+    isTransient(error) && error.code !== "CLUSTER_MISMATCH" && error.code !== "PRODUCER_FENCED"
+  );
+}

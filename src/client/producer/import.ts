@@ -1,13 +1,14 @@
 import { LogError } from "../../common/errors.ts";
 import type { Clock, Scheduler } from "../../common/ports.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
-import { hasSameContent, otherInput } from "../../wire/records/same-input.ts";
+import { otherInput } from "../../wire/records/same-input.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { DelayOptions } from "./delays.ts";
 import type { BalsaLog, Log } from "../log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
-import type { AppendInput, LogRecord } from "../record.ts";
-import { isTransient } from "../connection/retries.ts";
+import type { AppendInput } from "../record.ts";
+import { isOutage } from "../connection/retries.ts";
+import { SkippedRecords } from "./skipped-records.ts";
 import { TimeSlice } from "../time-slice.ts";
 
 /** Records that are written together or not at all. */
@@ -76,18 +77,12 @@ export interface ImportResult {
    * named imports have it.
    */
   readonly knownEnd: number | undefined;
-  /**
-   * The number of sequences that the log has beyond the end of a complete input. If it is not 0,
-   * the earlier import may have had a different input.
-   */
-  readonly beyondInput: number;
 }
 
 /** This is enough to keep the pipeline full, and it limits the use of memory. */
 const MAX_BUFFERED_BYTES = 16 << 20;
 const INTERRUPT_GRACE_MS = 2_000;
 const REOPEN_MS = 100;
-const PAGE_RECORDS = 1000;
 
 /** Without `read`, an import cannot compare what it skips. */
 type ImportLog = Pick<Log, "producer"> & Partial<Pick<BalsaLog, "read">>;
@@ -128,6 +123,7 @@ class Import {
   #firstSequence: number | undefined;
   #knownEnd: number | undefined;
   #skipped = 0;
+  #skippedRecords: SkippedRecords | undefined;
   #sent = 0;
   #acknowledged = 0;
   #unknown = 0;
@@ -169,7 +165,6 @@ class Import {
       unknown: this.#unknown,
       firstSequence: this.#firstSequence,
       knownEnd: this.#knownEnd,
-      beyondInput: isComplete ? this.#stillKnown : 0,
     };
   }
 
@@ -182,7 +177,6 @@ class Import {
     const input = each(batches);
     // A pipe or a file may always have more data, so pause regularly to process acknowledgements.
     const slice = new TimeSlice(this.#options);
-    let lastSkipped: AppendInput | undefined;
     try {
       for (;;) {
         if (slice.isOver) await slice.next();
@@ -191,17 +185,16 @@ class Import {
         // Waiting for input must not delay the report of a failure.
         const { done, value: read } = await within(signal, input.next());
         if (done === true) {
-          if (lastSkipped && this.#stillKnown > 0) await this.#compare(lastSkipped, true);
+          if (this.#stillKnown > 0) await this.#refuseOtherInput("differenceAtEnd");
           return;
         }
 
         if (name !== undefined && this.#knownEnd === undefined) await this.#openName();
         const known = Math.min(read.length, this.#stillKnown);
-        this.#skipped += known;
-        lastSkipped = read[known - 1];
-        // The first batch is compared too, because a pipe may take days to reach the last record.
-        if (lastSkipped && (this.#skipped === known || this.#stillKnown === 0)) {
-          await this.#compare(lastSkipped, false);
+        if (known > 0) {
+          this.#skippedRecords?.add(read.slice(0, known), this.#nextSequence ?? 0);
+          this.#skipped += known;
+          await this.#refuseOtherInput("difference");
         }
         if (known === read.length) continue;
         if (this.#skipped > 0 && this.#options.expectLastKeyOffset !== undefined) {
@@ -220,6 +213,11 @@ class Import {
   async #openName(): Promise<void> {
     this.#knownEnd = ((await this.#despiteOutages(() => this.#producer.lastSequence)) ?? -1) + 1;
     this.#firstSequence ??= this.#knownEnd;
+
+    const producer = this.#producer;
+    if (!(producer instanceof LogProducer) || producer.firstOpening === undefined) return;
+    const { signal } = this.#reading;
+    this.#skippedRecords = new SkippedRecords(this.#log, producer, producer.firstOpening, signal);
   }
 
   async #despiteOutages<T>(call: () => Promise<T>): Promise<T> {
@@ -237,54 +235,14 @@ class Import {
     }
   }
 
-  /**
-   * Refuses the input if the record that it has just skipped is not the stored one.
-   * @param endsEarly whether the log has more records than the input, which then needs a proof
-   */
-  async #compare(skipped: AppendInput, endsEarly: boolean): Promise<void> {
-    const sequence = (this.#nextSequence ?? 0) - 1;
-    const stored = await this.#despiteOutages(() => this.#stored(sequence, endsEarly));
-    if (stored === undefined ? !endsEarly : hasSameContent(stored, skipped)) return;
+  async #refuseOtherInput(check: "difference" | "differenceAtEnd"): Promise<void> {
+    const records = this.#skippedRecords;
+    const why = records && (await this.#despiteOutages(() => records[check]()));
+    if (why === undefined) return;
 
-    const why =
-      stored === undefined
-        ? `that had ${this.#stillKnown} more records`
-        : `record ${this.#skipped} differs from the one at offset ${stored.offset}`;
+    // The log has none of this input, whatever was skipped.
     this.#skipped = 0;
     throw otherInput(this.#options.name ?? "", why);
-  }
-
-  /**
-   * Finds the record with this sequence, unless it is deleted or may not be read.
-   * @param searches whether to look among the records of other writers, which may take long
-   */
-  async #stored(sequence: number, searches: boolean): Promise<LogRecord | undefined> {
-    const opened = this.#producer instanceof LogProducer ? this.#producer.firstOpening : undefined;
-    if (opened?.lastOffset === undefined) return undefined;
-    const isReached = ({ producer }: LogRecord): boolean =>
-      producer?.id === opened.producerId && producer.sequence <= sequence;
-    const isWanted = (one: LogRecord) => isReached(one) && one.producer?.sequence === sequence;
-
-    const end = opened.lastOffset + 1;
-    const probed = await this.#before(Math.max(0, end - (opened.nextSequence - 1 - sequence)), 1);
-    if (probed.some(isWanted) || !searches) return probed.find(isWanted);
-
-    for (let before = end; ; ) {
-      const page = await this.#before(before, PAGE_RECORDS);
-      const oldest = page.at(-1);
-      if (oldest === undefined || page.some(isReached)) return page.find(isWanted);
-      before = oldest.offset;
-    }
-  }
-
-  async #before(offset: number, count: number): Promise<LogRecord[]> {
-    const options = { backward: true, signal: this.#reading.signal };
-    try {
-      return (await this.#log.read?.(offset, count, options)) ?? [];
-    } catch (thrown) {
-      if (isOutage(LogError.from(thrown)) || options.signal.aborted) throw thrown;
-      return [];
-    }
   }
 
   /** The sequence of the input's next record, if the records have sequences. */
@@ -388,12 +346,6 @@ class Import {
 }
 
 /** Whether the error can end by itself. A cluster that was replaced does not come back. */
-function isOutage(error: LogError): boolean {
-  return (
-    isTransient(error) && error.code !== "CLUSTER_MISMATCH" && error.code !== "PRODUCER_FENCED"
-  );
-}
-
 /** The rest of such an input would be written without its condition. */
 function partlyKnown(): LogError {
   return new LogError("INVALID_ARGUMENT", "the producer has appended a part of the input before", {

@@ -17,6 +17,7 @@ import { BatchSender } from "./append-stream.ts";
 import { Backlog } from "./backlog.ts";
 import {
   CALL_OPTIONS,
+  callCluster,
   type CallOptions,
   checkCallOptions,
   type ClientContext,
@@ -191,6 +192,16 @@ export class LogProducer<V> implements Producer<V> {
   /** What the log had under the name. It is known once `lastSequence` has resolved. */
   get firstOpening(): ProducerSession["firstOpening"] {
     return this.#session.firstOpening;
+  }
+
+  /** Asks whether the name's last batch, which begins at `sequence`, has other records. */
+  async differsFromLastBatch(
+    sequence: number,
+    checksums: readonly number[],
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const request = { name: this.#name ?? "", sequence, checksums };
+    return (await callCluster(this.#context, "read", "CheckRepeat", request, { signal })).differs;
   }
 
   /** Returns the milliseconds since appends were last seen moving over a slow link. */

@@ -4,10 +4,7 @@ import { copyError, invalid, LogError, type Outcome } from "../../common/errors.
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
-import { lastOffsetOf } from "../../statemachine/cursors.ts";
-import type { LogRecord } from "../../wire/messages/log-messages.ts";
-import { frameRecords, iterateFrames } from "../../wire/records/frame-records.ts";
-import { hasSameContent, otherInput } from "../../wire/records/same-input.ts";
+import { checksumOf, OTHER_RECORDS, otherInput } from "../../wire/records/same-input.ts";
 import { JsonObjects } from "../../wire/records/json-objects.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
 import { asUtf8, TextLines } from "../../wire/records/input-encoding.ts";
@@ -27,7 +24,7 @@ import { HttpError, ignoredHeaders, mediaTypeIn } from "./headers.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
 import type { Caller } from "../logs.ts";
 import type { PendingAppends } from "../pending-appends.ts";
-import { frameBytes } from "../read.ts";
+import { differsFromLastBatch } from "../repeats.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */
 const BATCH_RECORDS = 10_000;
@@ -87,8 +84,8 @@ export class Upload {
   #batchBytes = 0;
   readonly #name: string | undefined;
   #producer: CursorOpened | undefined;
-  /** The last record under the producer name, unless the log has deleted it. */
-  #lastStored: LogRecord | undefined;
+  /** Where the name's last batch begins, and the checksums of this request's records in it. */
+  #lastBatch: { readonly sequence: number; readonly checksums: number[] } | undefined;
   #written: Written = { records: 0 };
 
   /** @throws LogError INVALID_ARGUMENT, with the status 415 if the body is multipart */
@@ -163,14 +160,20 @@ export class Upload {
   async open(): Promise<void> {
     const name = this.#name;
     if (name === undefined) return;
-    const { cursors, reader } = this.#handlers.context.log.replica();
+    const { cursors } = this.#handlers.context.log.replica();
     this.#producer = await cursors.open("producer", name);
 
-    const offset = lastOffsetOf(cursors.find("producer", name) ?? { latest: [] });
-    if (offset === undefined || offset < reader.logStartOffset) return;
-    const [frame] = iterateFrames(frameBytes(await reader.read(offset, 1, "local")));
-    if (frame?.header.type !== "data") return;
-    this.#lastStored = frameRecords(frame).find((record) => record.offset === offset);
+    const sequence = cursors.find("producer", name)?.latest.at(-1)?.sequence;
+    if (sequence !== undefined) this.#lastBatch = { sequence, checksums: [] };
+  }
+
+  /** Refuses the request, before it appends anything, unless its skipped records are a repeat. */
+  async #checkRepeat(): Promise<void> {
+    const [name, batch] = [this.#name, this.#lastBatch];
+    this.#lastBatch = undefined;
+    if (name === undefined || batch === undefined) return;
+    const differs = await differsFromLastBatch(this.#handlers.context, { name, ...batch });
+    if (differs) throw this.#otherInput(OTHER_RECORDS);
   }
 
   /** The records that were skipped are not those of the log, so none counts as written. */
@@ -195,6 +198,7 @@ export class Upload {
       for (const line of this.#splitter.split(chunk)) {
         if (!this.#take(line)) continue;
         hasFullBatch();
+        await this.#checkRepeat();
         await this.#send();
       }
     }
@@ -213,6 +217,7 @@ export class Upload {
     const last = this.#splitter.rest();
     if (last !== undefined && this.#lines === 0) this.#takeWhole(last);
     else if (last !== undefined) this.#take(last);
+    await this.#checkRepeat();
     if (this.#batch.length > 0) await this.#send();
 
     const known = this.#producer?.next ?? 0;
@@ -258,10 +263,8 @@ export class Upload {
     if (record === undefined) return false;
 
     if (this.#records++ < (this.#producer?.next ?? 0)) {
-      const stored = this.#records === this.#producer?.next ? this.#lastStored : undefined;
-      if (stored !== undefined && !hasSameContent(stored, record)) {
-        throw this.#otherInput(`${place} differs from the record at offset ${stored.offset}`);
-      }
+      const last = this.#lastBatch;
+      if (last && this.#records > last.sequence) last.checksums.push(checksumOf(record));
       this.#written = { records: this.#records, duplicates: this.#records };
       return false;
     }

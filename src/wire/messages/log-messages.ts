@@ -9,6 +9,7 @@ export interface LogService {
   readonly AppendStream: Method<AppendStreamRequest, AppendStreamResponse>;
   readonly DelayLimit: Method<DelayLimitRequest, DelayLimitResponse>;
   readonly OpenName: Method<OpenNameRequest, OpenNameResponse>;
+  readonly CheckRepeat: Method<CheckRepeatRequest, CheckRepeatResponse>;
   readonly JoinGroup: Method<JoinGroupRequest, JoinGroupResponse>;
   readonly Names: Method<NamesRequest, NamesResponse>;
   readonly SeekGroup: Method<SeekGroupRequest, SeekGroupResponse>;
@@ -209,10 +210,29 @@ export interface OpenNameResponse {
   readonly term: number;
   /** This has the same meaning as in ProducerOpened. */
   readonly barrier: number;
+  /** The first offset and the first sequence of the name's last batch, if it has one. */
+  readonly lastBatchOffset?: number | undefined;
+  readonly lastBatchSequence?: number | undefined;
+}
+
+export interface CheckRepeatRequest {
+  readonly name: string;
+  /** The last_batch_sequence of OpenNameResponse. */
+  readonly sequence: number;
   /**
-   * The offset of the last record that was appended under the name. An older node leaves it unset.
+   * A number for each record from that sequence up to next_sequence: 31 times the CRC-32 of its
+   * key plus the CRC-32 of its value, modulo 2^32. An absent key or value counts as empty. A byte
+   * order mark at its start and a carriage return at its end are left out.
    */
-  readonly lastOffset?: number | undefined;
+  readonly checksums: readonly number[];
+}
+
+export interface CheckRepeatResponse {
+  /**
+   * True if a record that the log still has is another one. False if the request does not cover
+   * exactly the name's last batch.
+   */
+  readonly differs: boolean;
 }
 
 /** The first message joins the group. Every message, even an empty one, is a heartbeat. */

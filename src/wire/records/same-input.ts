@@ -1,5 +1,6 @@
 // A named producer skips as many records as the log has under its name. That is right only if the
-// input is the same as before, so a skipped record is compared with the stored one.
+// input is the same as before, so skipped records are compared with the stored ones.
+import { crc32At } from "../../common/crc32.ts";
 import { invalid, type LogError } from "../../common/errors.ts";
 import { withoutMark, withoutReturn } from "./input-encoding.ts";
 
@@ -9,15 +10,17 @@ interface Content {
 }
 
 /** Headers are left out, because a delay gives each run another one. */
-export function hasSameContent(one: Content, other: Content): boolean {
-  return areEqual(one.key, other.key) && areEqual(one.value, other.value);
+export function checksumOf({ key, value }: Content): number {
+  return (Math.imul(checksumOfPart(key), 31) + checksumOfPart(value)) >>> 0;
 }
 
-/** Up to 0.11.0, a line kept its byte order mark and its `\r`, which also hid a tombstone. */
-function areEqual(one: Content["key"], other: Content["key"]): boolean {
-  const plain = (given: Content["key"]) => withoutReturn(withoutMark(Buffer.from(given ?? "")));
-  return plain(one).equals(plain(other));
+/** A log may have lines that were stored with their byte order mark and their `\r`. */
+function checksumOfPart(part: Content["key"]): number {
+  const { buffer, byteOffset, length } = withoutReturn(withoutMark(Buffer.from(part ?? "")));
+  return crc32At(new DataView(buffer), byteOffset, length);
 }
+
+export const OTHER_RECORDS = "the log has other records under that name";
 
 /** @param why what shows that the input is another one */
 export function otherInput(name: string, why: string): LogError {

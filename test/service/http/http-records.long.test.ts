@@ -220,12 +220,12 @@ describe("POST /records", () => {
     expect([producer?.sequence, recordCount]).toEqual([3, 1]);
   });
 
-  it("reports a request with fewer lines than the log has under its name", async () => {
+  it("refuses a request with fewer lines than the log has under its name", async () => {
     await using served = await serve();
     await served.cluster.node("n1").cursors.open("producer", "known", { next: 3 });
     expect(await post(`${served.urls[0]}?producer=known`, "a")).toMatchObject({
-      status: 200,
-      body: { duplicates: 1, beyondInput: 2, warning: expect.stringContaining("another input") },
+      status: 400,
+      body: { records: 0, message: expect.stringContaining("another input") },
     });
   });
 
@@ -348,12 +348,22 @@ describe("POST /records of a file as people write it", () => {
     expect(await values(`${served.urls[0]}?from=-2`)).toEqual(sent.slice(-2));
   });
 
-  it("names the fields that it ignores", async () => {
+  it("refuses a line with fields that it cannot store", async () => {
     await using served = await serve();
     expect(await post(served.urls[0], '{"sensor":"t1","value":"21.5"}', NDJSON)).toMatchObject({
-      status: 200,
-      body: { ignoredFields: ["sensor"], warning: expect.stringContaining('ignored "sensor"') },
+      status: 400,
+      body: { records: 0, message: expect.stringContaining('line 1 has "sensor"') },
     });
+  });
+
+  it.each<[string, Buffer, string, string[]]>([
+    ["a mark and CRLF", Buffer.from("\uFEFFa\r\nb\r\n"), "text/plain", ["a", "b"]],
+    ["UTF-16", Buffer.from("\uFEFFa\r\nb\r\n", "utf16le"), "text/plain", ["a", "b"]],
+    ["bytes", Buffer.from("a\r\n"), "application/octet-stream", ["a\r"]],
+  ])("stores the lines of a body with %s", async (_, body, type, lines) => {
+    await using served = await serve();
+    await post(served.urls[0], body, { "content-type": type });
+    expect(await values(served.urls[0])).toEqual(lines);
   });
 
   const FORM = { "content-type": "application/x-www-form-urlencoded" };
@@ -362,9 +372,6 @@ describe("POST /records of a file as people write it", () => {
   it.each<[string, Buffer, Record<string, string>]>([
     ["--data-binary @FILE", Buffer.from("ab"), FORM],
     ["iconv -f iso-8859-1", Buffer.from("ü", "latin1"), LATIN],
-    ["byte order mark", Buffer.from("\uFEFFa"), {}],
-    ["UTF-16", Buffer.from("\uFEFFa", "utf16le"), {}],
-    ["\\r", Buffer.from("a\r"), {}],
     ["ignored the header Content-MD5", Buffer.from("a"), { "content-md5": "1" }],
   ])("stores the body as it came and warns: %s", async (warning, body, headers) => {
     await using served = await serve();

@@ -64,6 +64,7 @@ export function clientRequests({ cursors, logs, queues }: Targets): Record<CallN
     Snapshots: [{}],
     ReadFile: [{ kind: "manifest", knowsLogs: true }],
     Diagnostics: [{}],
+    CheckRepeat: names.map((name) => ({ name, checksums: [0] })),
     OpenName: names.map((name) => ({ name })),
     JoinGroup: withSources(names.map((group) => ({ group }))).map((join) => ({ join })),
     SeekGroup: withSources(

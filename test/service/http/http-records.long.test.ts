@@ -130,7 +130,7 @@ describe("POST /records", () => {
       status: 200,
       body: { records: 4, firstOffset: 0, lastOffset: 3 },
     });
-    expect(await values(url)).toEqual(["a", "", "b\r", "c"]);
+    expect(await values(url)).toEqual(["a", "", "b", "c"]);
   });
 
   it("accepts the output of GET, with keys, headers, tombstones and bytes", async () => {

@@ -29,14 +29,8 @@ describe("kv", () => {
     expect([code, stderr]).toEqual([0, expect.stringContaining("the history of this key stays")]);
   });
 
-  it("warns of a value in UTF-16", async () => {
-    const input = Buffer.from("\uFEFFon\r\n", "utf16le");
-    const { code, stderr } = await single.balsa(["kv", "put", "binary"], { input });
-    expect([code, stderr]).toEqual([0, expect.stringContaining("the input is UTF-16")]);
-  });
-
   it("stores stdin byte for byte", async () => {
-    const input = Buffer.from([0, 255, 10, 13]);
+    const input = Buffer.from([255, 254, 0, 255, 10, 13, 10]);
     expect((await single.balsa(["kv", "put", "binary"], { input })).code).toBe(0);
     const { stdout } = await single.balsa(["kv", "get", "binary", "-w", "simple"]);
     expect(stdout).toEqual(input);

@@ -78,14 +78,6 @@ export async function startHttp(
     takeTurn: () => arrivals.settled(),
   });
 
-  const refusalOf = ({ headers }: IncomingMessage, { connection }: PersistentConnection) => {
-    const refusal = log.access?.refusalOfMetrics({ headers, connection });
-    if (refusal === undefined) return undefined;
-    const challenge = challengeOf(log.access, { headers, connection });
-    const status = challenge === undefined ? 403 : 401;
-    return { ...text(status, `${refusal.message}; ${IDENTITY_HINT}`), headers: challenge };
-  };
-
   const serve = (request: IncomingMessage, response: ServerResponse) => {
     // An error in one response must end only that response.
     response.on("error", () => response.destroy());
@@ -95,9 +87,8 @@ export async function startHttp(
 
     connection.inTurn(request, response, () => {
       if (name !== undefined) return void records.serve(request, response, connection, name);
-      void pageOf(node, request, refusalOf(request, connection)).then((page) =>
-        send(request, response, page),
-      );
+      const refusal = refusalOf(log, request, connection);
+      void pageOf(node, request, refusal).then((page) => send(request, response, page));
     });
   };
 
@@ -198,6 +189,20 @@ function send({ method }: IncomingMessage, response: ServerResponse, page: Page)
   });
   if (method !== "HEAD") for (const piece of pieces) response.write(piece);
   response.end();
+}
+
+/** Returns the answer to a caller who may not read the metrics, or undefined if it may. */
+function refusalOf(
+  { access }: LogHandlers,
+  { headers }: IncomingMessage,
+  { connection }: PersistentConnection,
+): Page | undefined {
+  const refusal = access?.refusalOfMetrics({ headers, connection });
+  if (refusal === undefined) return undefined;
+
+  const challenge = challengeOf(access, { headers, connection });
+  const status = challenge === undefined ? 403 : 401;
+  return { ...text(status, `${refusal.message}; ${IDENTITY_HINT}`), headers: challenge };
 }
 
 /**

@@ -142,6 +142,37 @@ describe("the certificate of a node", () => {
   });
 });
 
+describe("the certificate of a node that is not a member", () => {
+  it("may ask only for the status and the members, as a node that joins must", () => {
+    const access = accessWith(undefined);
+    const raft = { configuration: { membership: { voters: ["n1"] } } };
+    access.node = { defaultLog: { nodeId: "n1", status: () => ({ raft }) } } as never;
+    const caller: Caller = { name: { kind: "node", name: "n3" }, fault: "" };
+
+    const allowed = paths.filter((path) => access.refusal(callOf(path, { caller })) === undefined);
+
+    expect(new Set(allowed.map((path) => path.split("/")[2]))).toEqual(
+      new Set(["Status", "Members"]),
+    );
+  });
+});
+
+describe("the page of metrics", () => {
+  it.each<[string, readonly Right[] | undefined, boolean]>([
+    ["admin", undefined, true],
+    ["monitor", undefined, true],
+    ["billing", undefined, false],
+    ["monitor", [], false],
+    ["billing", ["inspect"], true],
+    ["billing", ["read:*"], true],
+    ["billing", ["inspect:orders", "append:*", "admin"], false],
+  ])("for the client %s with the rights %j is allowed: %s", (name, rights, isAllowed) => {
+    const access = accessWith(rights && { clients: new Map([[name, rights]]) });
+    const refusal = access.refusalOfMetrics(callOf("", { caller: client(name) }));
+    expect(refusal === undefined).toBe(isAllowed);
+  });
+});
+
 describe("a right to a named log", () => {
   const ID = "1-0123456789abcdef";
   const refusalOf = (path: string, rights: readonly Right[]) => {
@@ -188,9 +219,15 @@ describe("a caller", () => {
     expect(reasonFor(accessWith(undefined), callOf(TRIM, {}))).toBe("allowed");
   });
 
-  it("needs a valid certificate where there is TLS and no file", () => {
+  it("needs the certificate admin where there is TLS and no file", () => {
     const access = accessWith(undefined);
-    expect(reasonFor(access, callOf(TRIM, { caller: client("anyone") }))).toBe("allowed");
+    expect(reasonFor(access, callOf(TRIM, { caller: client("admin") }))).toBe("allowed");
+    for (const path of paths) {
+      for (const name of ["billing", "monitor"]) {
+        expect(reasonFor(access, callOf(path, { caller: client(name) }))).toContain('only "admin"');
+      }
+    }
+
     const caller: Caller = { name: undefined, fault: "it has no certificate" };
     expect(reasonFor(access, callOf(TRIM, { caller }))).toBe(
       "this call needs the right admin, and the caller has none: it has no certificate",

@@ -96,22 +96,43 @@ export async function names(
 /** Handles `SeekGroup`: sets the position of a consumer group. */
 export async function seekGroup(
   context: ServiceContext,
-  { group, kafkaGroup, nextOffset, sourceId }: SeekGroupRequest,
+  { create = false, group, kafkaGroup, nextOffset, sourceId }: SeekGroupRequest,
   _signal: AbortSignal,
   call: ServerCall,
 ): Promise<object> {
   const { log, node } = context;
   if (kafkaGroup === undefined) {
     const source = checkedSource(context, group, sourceId, call);
+    if (!create) await requireGroup(log, "group", group);
     await log
       .replica()
       .cursors.seek(group, nextOffset as Offset, source, onlyObserves(node, source, call));
   } else {
     const topic = checkedTopic(node, kafkaGroup, sourceId ?? DEFAULT_LOG.id, call);
     checkKafkaGroup(context, kafkaGroup, "read", call);
-    await kafkaGroupsOf(log).seek(kafkaGroup, topic, nextOffset);
+    const groups = kafkaGroupsOf(log);
+    if (!create) await requireGroup(log, "kafkaGroup", kafkaGroup);
+    await groups.seek(kafkaGroup, topic, nextOffset);
   }
   return {};
+}
+
+/** A seek of a misspelled name would create a group, and leave the real one where it is. */
+async function requireGroup(
+  log: LogApi,
+  kind: "group" | "kafkaGroup",
+  name: string,
+): Promise<void> {
+  const exists = await log.replica().cursors.exists(kind, name);
+  if (exists) return;
+
+  const isKafka = kind === "kafkaGroup";
+  const what = isKafka ? "the cluster knows no Kafka group" : "the log knows no group";
+  throw new LogError("INVALID_ARGUMENT", `${what} ${JSON.stringify(name)}`, {
+    hint:
+      `\`balsa group list\` shows the groups${isKafka ? "" : ", and a Kafka group needs --kafka"}; ` +
+      "to create one, give --create or create: true, in a release after 0.11.0",
+  });
 }
 
 function kafkaGroupsOf(log: LogApi): KafkaGroupsApi {

@@ -108,7 +108,7 @@ describe("a Kafka group", () => {
   it("is shown once for each topic, apart from Balsa's own groups", async () => {
     await using client = await connect(node.address);
     await (await client.logs.create("mails")).producer().appendBatch(["a", "b", "c"]);
-    await client.log("mails").admin.seekGroup("send", { offset: 1 }, { kafka: true });
+    await client.log("mails").admin.seekGroup("send", { offset: 1 }, { kafka: true, create: true });
     await client.admin.seekGroup("send", "start", { kafka: true });
     const kafkaGroups = [
       { name: "send", source: "mails", lag: 2 },

@@ -54,6 +54,9 @@ describe("a group", () => {
     expect(described).toMatchObject({ name: "billing", nextOffset: 3, lag: 1 });
     await stdoutOf("group", "seek", "billing", "--to", "-3");
     expect(await stdoutOf("tail", "-g", "billing", "-n", "1")).toBe("b\n");
+    const misspelled = await node.balsa(["group", "seek", "biling", "--to", "start"]);
+    expect(misspelled).toMatchObject({ code: 3, stderr: expect.stringContaining("--create") });
+    expect(await stdoutOf("group", "list")).not.toContain("biling");
     await stdoutOf("group", "delete", "billing");
     const gone = await node.balsa(["group", "describe", "billing"]);
     expect([gone.code, gone.stderr]).toEqual([3, expect.stringContaining('no group "billing"')]);

@@ -86,7 +86,7 @@ describe("balsa tail --group", () => {
   });
 
   it("says how many offsets it skipped, although no record follows", async () => {
-    await client.admin.seekGroup("late", { offset: 10 });
+    await client.admin.seekGroup("late", { offset: 10 }, { create: true });
     const { logStartOffset } = await client.admin.trim(
       (await client.admin.triggerSnapshot()).offset,
     );

@@ -47,8 +47,8 @@ describe("A group with a source", () => {
 
   it("shows its members, and the age of the oldest unread record of the source", async () => {
     const { bills, cluster, join, listed, orders } = await start();
-    await bills.admin.seekGroup("billing", "start", { source: "orders" });
-    await bills.admin.seekGroup("late", "end", { source: "orders" });
+    await bills.admin.seekGroup("billing", "start", { source: "orders", create: true });
+    await bills.admin.seekGroup("late", "end", { source: "orders", create: true });
     await cluster.sleep(61_000);
     expect((await listed())[1]).toMatchObject({ lagMs: 0, unattended: false });
     await orders.producer().append("new");
@@ -74,7 +74,14 @@ describe("A group with a source", () => {
     await billing.seek({ last: 1 });
     expect(await firstValue(billing)).toBe("5");
     expect(await bills.admin.seekGroup("billing", "end")).toBe(6);
-    expect(await bills.admin.seekGroup("new", { last: 2 }, { source: "orders" })).toBe(4);
+    for (const kafka of [false, true]) {
+      await expect(bills.admin.seekGroup("biling", "end", { kafka })).rejects.toMatchObject({
+        code: "INVALID_ARGUMENT",
+        hint: expect.stringContaining("create: true"),
+      });
+    }
+    const creating = { source: "orders", create: true };
+    expect(await bills.admin.seekGroup("new", { last: 2 }, creating)).toBe(4);
   });
 
   it("can have the default log as its source or as its own log", async () => {

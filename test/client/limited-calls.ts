@@ -120,11 +120,14 @@ const ADMIN: Record<Exclude<keyof Admin, `${"promote" | "replace" | "update"}Mem
     noLearner,
   ),
   removeMember: ofAdmin((admin, limit) => admin.removeMember("n4", limit), members, learner),
-  seekGroup: ofAdmin((admin, limit, { key }) => admin.seekGroup(key, "end", limit), groups),
+  seekGroup: ofAdmin(
+    (admin, limit, { key }) => admin.seekGroup(key, "end", { ...limit, create: true }),
+    groups,
+  ),
   forgetName: ofAdmin(
     (admin, limit, { key }) => admin.forgetName("group", key, limit),
     groups,
-    ({ key, orders }) => orders.admin.seekGroup(key, "end"),
+    ({ key, orders }) => orders.admin.seekGroup(key, "end", { create: true }),
   ),
   describeQueue: ofAdmin(
     (admin, limit, { key }) => admin.describeQueue(key, limit),

@@ -142,7 +142,7 @@ export const PUBLIC_CALLS: Readonly<Record<string, PublicCall>> = {
   },
   "admin of names": {
     async run({ key, log: { admin }, offset }) {
-      await admin.seekGroup(key, { offset });
+      await admin.seekGroup(key, { offset }, { create: true });
       expect((await admin.names()).groups.map(({ name }) => name)).toContain(key);
       await admin.forgetName("group", key);
     },

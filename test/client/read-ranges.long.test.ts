@@ -75,7 +75,9 @@ describe("A time more than a minute ahead", () => {
       await expect(call()).rejects.toThrow("is in the future");
     }
     expect((await client.admin.names()).groups).toEqual([]);
-    expect(await client.admin.seekGroup("g", { timestamp: startMs + MINUTE_MS / 2 })).toBe(1);
+    expect(
+      await client.admin.seekGroup("g", { timestamp: startMs + MINUTE_MS / 2 }, { create: true }),
+    ).toBe(1);
   });
 });
 

@@ -57,7 +57,7 @@ describe("read", () => {
     const { client, producer } = await start();
     for (const letter of "ghi") {
       await client.admin.roll();
-      await client.admin.seekGroup("reader", "end");
+      await client.admin.seekGroup("reader", "end", { create: true });
       await producer.append(letter.repeat(300_000));
     }
 

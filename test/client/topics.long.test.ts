@@ -159,7 +159,7 @@ describe("The handle of a topic", () => {
       (log) => log.offsets(),
       (log) => log.admin.segments(),
       (log) => log.admin.preferLeaders([]),
-      (log) => log.admin.seekGroup("g", "start", { kafka: true }),
+      (log) => log.admin.seekGroup("g", "start", { kafka: true, create: true }),
     ];
 
     for (const call of ofOne) {

@@ -412,9 +412,9 @@ describe("An unknown option", () => {
     const tail = (from: unknown) => client.tail(js({ from, to: "end" }));
 
     expect(() => tail({ last: 1, offset: 1 })).toThrow(refusal('"from.last"', "only one"));
-    await expect(client.admin.seekGroup("g", js({ timestamp: 0, last: 1 }))).rejects.toThrow(
-      refusal('"timestamp"', "only one"),
-    );
+    await expect(
+      client.admin.seekGroup("g", js({ timestamp: 0, last: 1 }), { create: true }),
+    ).rejects.toThrow(refusal('"timestamp"', "only one"));
     expect(await all(tail((await client.read(1))[0]))).toHaveLength(2);
   });
 
@@ -437,7 +437,7 @@ describe("An unknown option", () => {
       const ack = await client.view({ codec: codecs.text }).put("k", "v", { timeoutMs: 900 });
       await client.producer().append({ key: "k", value: "" }, { expect: undefined });
       await all(client.tail(js({ from: ack, to: "end", absent: undefined })));
-      await client.admin.seekGroup("g", "end");
+      await client.admin.seekGroup("g", "end", { create: true });
       await client.admin.status(Object.create(null) as object);
     });
     expect(warnings).toEqual([]);

@@ -69,7 +69,7 @@ describe("A node without a majority", () => {
     const sourceId = await cluster.create("orders");
     await simulation.runFor(1000);
     const { nodeId } = await cluster.leader();
-    await call(nodeId, "SeekGroup", { group: "billing", nextOffset: 0, sourceId });
+    await call(nodeId, "SeekGroup", { group: "billing", nextOffset: 0, sourceId, create: true });
     const lags = async () => {
       const answer = await call(nodeId, "Names", {});
       if (answer instanceof LogError) throw answer;

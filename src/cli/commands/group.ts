@@ -194,7 +194,7 @@ export const seek = defineCommand({
       required: true,
       describe: "The next record: start, end, N, -N (N offsets before the end) or @time",
     },
-    create: { type: "boolean", describe: "Make the group if it does not exist" },
+    create: { type: "boolean", describe: "Create the group if it does not exist" },
     source: { describe: "The log that a new group reads, if not the one that has the group" },
     topic: {
       read: (text: string) => logNameIn("--topic", text),
@@ -223,15 +223,14 @@ export const seek = defineCommand({
     const kafka = args.kafka || args.topic !== undefined;
     await withLog(kafka ? inOnePartition(args) : args, async (log, client) => {
       // Ask before the seek, so that a failure of these calls cannot hide a successful seek.
-      const { group } = args;
+      const { create, group } = args;
       const isOffset = typeof from === "object" && "offset" in from;
       const name = printable(group);
-      if (!args.create) await requireGroup(kafka ? client : log, group, kafka);
 
       for (const given of kafka ? await partitionsToSeek(client, args, isOffset) : [args.source]) {
         const source = kafka && given !== undefined ? exactName(given) : given;
         const end = isOffset ? await endOfSource(client, log, { group, source }) : Infinity;
-        const nextOffset = await log.admin.seekGroup(group, from, { source, kafka });
+        const nextOffset = await log.admin.seekGroup(group, from, { source, kafka, create });
         say(`${name} continues at offset ${nextOffset}${kafka ? ` of ${given}` : ""}`);
         if (nextOffset > end) {
           say(
@@ -247,20 +246,6 @@ export const seek = defineCommand({
     });
   },
 });
-
-/** A seek of a misspelt name would make a new group, and leave the real one where it is. */
-async function requireGroup({ admin }: Log, group: string, kafka: boolean): Promise<void> {
-  const names = await admin.names();
-  const known = (kafka ? names.kafkaGroups : names.groups).map(({ name }) => name);
-  if (known.includes(group)) return;
-  const isOfKafka = names.kafkaGroups.some(({ name }) => name === group);
-  throw invalidValue(
-    "<group>",
-    `${kafka ? "there is no Kafka group" : "this log has no group"} ${printable(group)}`,
-    `${isOfKafka ? "--kafka moves the Kafka group" : "`balsa group list` shows the groups"}; ` +
-      "--create makes a new one",
-  );
-}
 
 interface SeekArguments extends LogArguments {
   readonly group: string;

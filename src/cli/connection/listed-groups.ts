@@ -189,7 +189,11 @@ export function selectedPositions(
 export async function onlyTopic(client: Client, group: string): Promise<string> {
   const log = selectedPositions(await positionsOf(client, group), undefined)?.[0].source;
   if (log) return topicOf(log);
-  throw invalidValue("group", "the Kafka group has no position yet", "name its topic with --log");
+  throw invalidValue(
+    "group",
+    "no Kafka group of this name has a position",
+    "`balsa group list` shows the groups; for a new one, give --create and --topic",
+  );
 }
 
 /** @throws Failure if a command about a named log would delete positions in other logs */

@@ -169,7 +169,11 @@ const SIGNATURES: Signatures<Admin> = {
   preferLeaders: [true, CALL_OPTIONS],
   transferLeadership: [true, CALL_OPTIONS],
   names: [MEMBER_OPTIONS],
-  seekGroup: [true, FROM_NAMES, { source: true, kafka: "boolean", ...CALL_OPTIONS }],
+  seekGroup: [
+    true,
+    FROM_NAMES,
+    { source: true, kafka: "boolean", create: "boolean", ...CALL_OPTIONS },
+  ],
   forgetName: [true, true, CALL_OPTIONS],
   segments: [
     { keys: "boolean", dryRun: { retentionBytes: true, retentionMs: true }, ...MEMBER_OPTIONS },

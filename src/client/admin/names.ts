@@ -65,6 +65,8 @@ export interface SeekGroupOptions extends CallOptions {
   readonly source?: string | undefined;
   /** If true, the group is a Kafka group, and its position in `source` or this log is set. */
   readonly kafka?: boolean | undefined;
+  /** If true, a group that does not exist is created. Otherwise the call fails. */
+  readonly create?: boolean | undefined;
 }
 
 export interface Names {
@@ -91,7 +93,8 @@ export async function seekGroup(
     warnOfFurtherPartitions(source, "concerns");
     const sourceId = source === context ? undefined : await logIdOf(source, options);
     const nextOffset = await startOffset(source, from, options);
-    await callCluster(context, "change", "SeekGroup", { group, nextOffset, sourceId }, options);
+    const request = { group, nextOffset, sourceId, create: options.create };
+    await callCluster(context, "change", "SeekGroup", request, options);
     return nextOffset;
   };
 
@@ -118,7 +121,7 @@ async function seekKafkaGroup(
   warnOfFurtherPartitions(topic, "concerns");
   const sourceId = await logIdOf(topic, options);
   const nextOffset = await startOffset(topic, from, options);
-  const request = { group: "", kafkaGroup, nextOffset, sourceId };
+  const request = { group: "", kafkaGroup, nextOffset, sourceId, create: options.create };
   await callCluster(context.forLog(DEFAULT_LOG_NAME), "change", "SeekGroup", request, options);
   return nextOffset;
 }

@@ -380,6 +380,8 @@ export interface SeekGroupRequest {
    * refuses the call.
    */
   readonly kafkaGroup?: string | undefined;
+  /** Unless this is true, the call is refused if the group does not exist. */
+  readonly create?: boolean | undefined;
 }
 
 export type SeekGroupResponse = object;

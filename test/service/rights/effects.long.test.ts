@@ -40,7 +40,12 @@ async function populated(own: string): Promise<{ node: GuardedNode; targets: Tar
     [mine, "sourced", secret, 1],
   ] as const;
   for (const [{ id }, name, { id: sourceId }, nextOffset] of consumers) {
-    await node.call(ALL_RIGHTS, id, "SeekGroup", { group: name, sourceId, nextOffset });
+    await node.call(ALL_RIGHTS, id, "SeekGroup", {
+      group: name,
+      sourceId,
+      nextOffset,
+      create: true,
+    });
     const join = { queue: name, sourceId, places: 1, firstOffset: 9 };
     await node.call(ALL_RIGHTS, id, "Work", { join });
   }
@@ -180,7 +185,12 @@ describe("A group whose member may only inspect its source", () => {
     expect(await call("inspect:jobs", "Append", result)).toMatchObject({ offset: 0 });
     expect(await start()).toBe(0);
     expect(
-      await call("inspect:jobs", "SeekGroup", { group: "h", sourceId, nextOffset: 10 }),
+      await call("inspect:jobs", "SeekGroup", {
+        group: "h",
+        sourceId,
+        nextOffset: 10,
+        create: true,
+      }),
     ).toEqual({});
     expect(await start()).toBe(0);
 

@@ -69,8 +69,8 @@ export function clientRequests({ cursors, logs, queues }: Targets): Record<CallN
     JoinGroup: withSources(names.map((group) => ({ group }))).map((join) => ({ join })),
     SeekGroup: withSources(
       names.flatMap((name) => [
-        { group: name, nextOffset: 3 },
-        { kafkaGroup: name, nextOffset: 3 },
+        { group: name, nextOffset: 3, create: true },
+        { kafkaGroup: name, nextOffset: 3, create: true },
       ]),
     ),
     Work: withSources(ofQueues({ places: 1 })).map((join) => ({ join })),

@@ -174,7 +174,7 @@ export async function applySettings(
 export async function commitGroup(site: Operator, log: ToldLog): Promise<void> {
   for (let commits = site.between(1, 6); commits > 0; commits--) {
     log.groupOffset = await site.insist("move a group", () =>
-      site.handle(log).admin.seekGroup(GROUP, "end"),
+      site.handle(log).admin.seekGroup(GROUP, "end", { create: true }),
     );
   }
   site.note("group commit", log.name);

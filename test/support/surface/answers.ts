@@ -52,7 +52,7 @@ const WRITING_QUEUES = [
   "log create jobs key.index=true",
   "append --log jobs -k a one two",
   "queue work send --log jobs --max-attempts 1 --until-empty -- false",
-  "group seek packing --kafka --log jobs --to start",
+  "group seek packing --create --kafka --log jobs --to start",
   "wait --for healthy --timeout 4m",
 ];
 const READING_QUEUES = [
@@ -80,7 +80,7 @@ const WRITING_PARTITIONS = [
   "queue work remind --log clicks@1 --max-attempts 1 --dead-letters jobs --until-empty -- false",
   "queue set remind --log clicks@1 --window 1000 --rate 10/s",
   "queue pause remind --log clicks@1",
-  "group seek counting --kafka --topic clicks --to start",
+  "group seek counting --create --kafka --topic clicks --to start",
   "wait --for healthy --timeout 4m",
 ];
 const READING_PARTITIONS = [

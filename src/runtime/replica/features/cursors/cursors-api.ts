@@ -40,6 +40,8 @@ export interface CursorsApi {
    */
   all(): readonly CursorStatus[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
+  /** Whether the name exists. Only a leader that a majority has confirmed answers with false. */
+  exists(kind: CursorKind, name: string): Promise<boolean>;
   /** Returns the cursor with this id, committed or not, if this node accepts appends. */
   stamped(id: number): StampedCursor | undefined;
   /** Whether the log has the maximum number of named producers or groups of this kind. */

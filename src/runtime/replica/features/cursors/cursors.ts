@@ -224,6 +224,13 @@ export class Cursors implements CursorsApi {
     return found && this.#statusOf(found);
   }
 
+  async exists(kind: CursorKind, name: string): Promise<boolean> {
+    const isKnown = () => this.#context.state.cursors.withHash(hashOf(kind, name)).length > 0;
+    // An empty change waits for the changes before it, and confirms the leadership.
+    if (!isKnown()) await this.#changes.propose(() => []);
+    return isKnown();
+  }
+
   stamped(id: number): StampedCursor | undefined {
     const cursor = this.#proposals.open ? this.#changes.stamped.get(id) : undefined;
     return cursor && { kind: cursor.kind, source: cursor.source, observes: allowsObserver(cursor) };

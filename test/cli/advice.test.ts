@@ -12,7 +12,10 @@ const [IN_SOURCE, IN_ALERTS] = [adviceInSource(), adviceInAlerts()];
 const PLACEHOLDER = new RegExp(`${COMPUTED}|…|\\b[A-Z]{3,}\\b`);
 
 /** These texts speak about a command, and do not ask the reader to paste it. */
-const MENTIONS: readonly string[] = ["run `balsa rescue` again"];
+const MENTIONS: readonly string[] = [
+  "run `balsa rescue` again",
+  "`balsa dump --records` reads such a folder",
+];
 
 /** Returns the command with the words after its name, or undefined if that name is computed. */
 async function lookUp(

@@ -166,10 +166,7 @@ function handle(state: RaftState, event: RaftEvent): void {
     case "received":
       return receive(state, event.from, event.message);
     case "proposed":
-      if (state.role.role === "leader") {
-        state.role.savesNotices = state.mayRest && event.manyLogsBusy === true;
-      }
-      return propose(state, event.proposals);
+      return proposed(state, event);
     case "hardStatePersisted":
       return hardStatePersisted(state, event.hardState);
     case "entriesPersisted":
@@ -367,6 +364,13 @@ function dispatch(state: RaftState, from: NodeId, message: ReceivedMessage): voi
     default:
       return unreachable(message);
   }
+}
+
+function proposed(state: RaftState, event: Extract<RaftEvent, { type: "proposed" }>): void {
+  if (state.role.role === "leader") {
+    state.role.savesNotices = state.mayRest && event.manyLogsBusy === true;
+  }
+  propose(state, event.proposals);
 }
 
 function hardStatePersisted(state: RaftState, hardState: HardState): void {

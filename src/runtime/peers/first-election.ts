@@ -158,8 +158,9 @@ export class FirstElection {
     // Every possible leader has a committed entry, so this floor needs no time limit.
     let hold: (Hold & { readonly floor: EntryId }) | undefined;
     const raise = (cause: "committed" | "longer", peer: NodeId, floor: EntryId | undefined) => {
-      if (floor !== undefined && !isUpToDate(hold?.floor ?? own, floor))
+      if (floor !== undefined && !isUpToDate(hold?.floor ?? own, floor)) {
         hold = { cause, peer, floor };
+      }
     };
     for (const peer of members.peers) raise("committed", peer, this.#ends.get(peer)?.committed);
     if (this.#hasHadLeader || !starts.isEarly) return hold;

@@ -111,8 +111,9 @@ describe("The handle of a topic", () => {
     expect(names).toEqual(["default", ...ALL, "single"]);
     await viewOf("people@0").put("k", "v");
 
-    for (const read of READS)
+    for (const read of READS) {
       await expect(read(client.log("people"))).rejects.toMatchObject(REFUSAL);
+    }
     const working = client
       .log("people")
       .queue("q")

@@ -52,7 +52,7 @@ describe("Retention beside a queue", () => {
     expect(segments.map(({ reason }) => reason)).not.toContain("goes next");
     expect(segments[0]?.explanation).toContain('the queue "billing" of the log bills');
 
-    start(() => undefined, {}, { source, onTrimmed: "skip-to-start" });
+    start(() => undefined, { onTrimmed: "skip-to-start" }, { source });
     expect(await startAfterAWhile()).toBe(6);
     expect(runs).toHaveLength(5);
   });

@@ -130,7 +130,7 @@ async function requireGroup(
   const what = isKafka ? "the cluster knows no Kafka group" : "the log knows no group";
   throw new LogError("INVALID_ARGUMENT", `${what} ${JSON.stringify(name)}`, {
     hint:
-      `\`balsa group list\` shows the groups${isKafka ? "" : ", and a Kafka group needs --kafka"}; ` +
+      `\`balsa group list\` shows the groups${isKafka ? "" : ", and Kafka's need --kafka"}; ` +
       "to create one, give --create or create: true, in a release after 0.11.0",
   });
 }

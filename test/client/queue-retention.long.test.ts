@@ -44,7 +44,7 @@ describe("Retention beside a queue", () => {
     // A trim that passes the queue must not cost the jobs that are left.
     await log.admin.trim(1);
     expect(await startAfterAWhile()).toBe(1);
-    for (const node of cluster.nodes) await cluster.kill(node);
+    for (const node of cluster.nodes) cluster.kill(node);
     for (const node of cluster.nodes) await cluster.restart(node);
     expect(await startAfterAWhile()).toBe(1);
 

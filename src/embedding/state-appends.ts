@@ -51,7 +51,7 @@ export class StateAppends<Result> {
   async append(input: Appendable, options: StateAppendOptions): Promise<Result> {
     refuseOtherLog(options);
     usageWarnings.checkOptions("node.append()", options, APPEND_OPTIONS);
-    const expect = conditionIn("node.append()", { ...options }, [input], usageWarnings);
+    const expect = conditionIn({ ...options }, [input]);
     const { needsState } = options;
     const timeoutMs = timeoutIn("node.append()", options);
     const { calls, clock, progress } = this.#context;

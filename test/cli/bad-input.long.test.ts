@@ -43,6 +43,7 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
   ["cluster kill", 128, "<node..> is missing"],
   ["append --rate 0 x", 3, '--rate: "0" is too small: at least 1'],
   ["append -Z", 3, "--tombstone: which key?"],
+  ["append -H a=1 -H a=2 x", 3, '"a" is given twice'],
   ["append -H none x", 3, '-H: "none" is not name=value'],
   ["append -k a -K : x", 3, "--key: the keys come from --key-delimiter already"],
   ["tail -o", 128, "-o needs a value"],

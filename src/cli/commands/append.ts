@@ -207,7 +207,7 @@ export const append = defineCommand({
       ([name], at) => header.findLastIndex(([one]) => one === name) > at,
     );
     if (repeated !== undefined) {
-      say(`warning: the header "${repeated[0]}" is given twice: only the last value is stored`);
+      throw invalidValue("--header", `"${repeated[0]}" is given twice`, "join its values into one");
     }
 
     const run = new AppendRun(args);

@@ -380,7 +380,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const runAtMs = runAtIn(options, clock);
     mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
     const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records, runAtMs);
-    const expect = conditionIn("group.append()", options, inputs, mistakes);
+    const expect = conditionIn(options, inputs);
 
     const turn = this.#turn;
     if (turn === undefined) throw replaced();

@@ -49,10 +49,8 @@ const EXAMPLE = "expect: { nextOffset } or expect: { lastKeyOffset }";
  * @throws LogError INVALID_ARGUMENT
  */
 export function conditionIn(
-  _call: string,
   options: ConditionOptions,
   inputs: readonly unknown[],
-  _mistakes: unknown,
 ): AppendExpectation | undefined {
   const condition = givenCondition(options, inputs[0]);
   if (condition?.lastKeyOffset === null && hasOtherKeys(inputs as readonly AppendInput[])) {

@@ -298,7 +298,7 @@ export class LogProducer<V> implements Producer<V> {
 
     checkCallOptions(options);
     const { sequence } = options;
-    const expect = conditionIn(this.#call, options, inputs, mistakes);
+    const expect = conditionIn(options, inputs);
 
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);

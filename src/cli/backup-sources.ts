@@ -1,6 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Client, Log, QueueInfo } from "../client/index.ts";
-import { reasonOf } from "../common/error-reasons.ts";
+import type { Client, Log } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { withLogFlag } from "../common/log-hints.ts";
 import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
@@ -105,23 +104,16 @@ async function referencesOf(log: Log, logs: readonly LogRef[]): Promise<readonly
   try {
     // This call waits out an election, which the next ones do not.
     await log.offsets();
-    const [{ groups, kafkaGroups }, queues] = await Promise.all([log.admin.names(), queuesOf(log)]);
+    const [{ groups, kafkaGroups }, queues] = await Promise.all([
+      log.admin.names(),
+      log.admin.queues(),
+    ]);
     const read = new Set([...groups, ...kafkaGroups, ...queues].map(({ source }) => source));
     const sources = logs.filter(({ name }) => read.has(name)).map(({ id }) => id);
     return [...sources, ...queues.flatMap(({ deadLetterLogIds }) => deadLetterLogIds)];
   } catch (thrown) {
     // The attempt to copy the log will report such a fault.
     if (isFaultOfLog(thrown) || LogError.from(thrown).code === "LOG_NOT_FOUND") return [];
-    throw thrown;
-  }
-}
-
-async function queuesOf(log: Log): Promise<readonly QueueInfo[]> {
-  try {
-    return await log.admin.queues();
-  } catch (thrown) {
-    // A cluster has no queues while one of its nodes is too old for them.
-    if (reasonOf(LogError.from(thrown)) === "nodeTooOld") return [];
     throw thrown;
   }
 }

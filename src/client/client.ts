@@ -6,12 +6,7 @@ import { logService } from "../wire/protos.ts";
 import { kindOf } from "./producer/append-arguments.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/calls.ts";
 import { usageWarnings } from "./client-warnings.ts";
-import {
-  type BalsaClient,
-  CLIENT_SETTINGS,
-  type ClientSettings,
-  openClient,
-} from "./log-client.ts";
+import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";
 import { refuseOtherLog } from "./log-option.ts";
 import { checkClusterId, systemPorts } from "./system-client.ts";
 import type { Names } from "./usage-warnings.ts";
@@ -35,22 +30,13 @@ const CLIENT_OPTIONS: Names<ClientOptions> = { endpoints: true, ...IDENTITY, ...
  */
 export function connect(
   options: ClientOptions | ClientOptions["endpoints"],
-  call?: CallOptions & Identity,
-): Promise<BalsaClient>;
-// A program may pass its own object, whose `tls` or `token` has another type.
-export function connect(
-  options: ClientOptions | ClientOptions["endpoints"],
-  call?: CallOptions,
-): Promise<BalsaClient>;
-export function connect(
-  options: ClientOptions | ClientOptions["endpoints"],
-  call: CallOptions = {},
-): Promise<BalsaClient> {
+  call: CallOptions & Identity = {},
+): Promise<Client> {
   return connectThrough((access) => new ClientConnections(access), options, call);
 }
 
 /** Does what {@link connect} does, but the client reads from no other member than its endpoints. */
-export function connectFixed(options: ClientOptions, call: CallOptions): Promise<BalsaClient> {
+export function connectFixed(options: ClientOptions, call: CallOptions): Promise<Client> {
   return connectThrough((access) => new ClientConnections(access), options, call, true);
 }
 
@@ -60,7 +46,7 @@ export async function connectThrough(
   options: ClientOptions | ClientOptions["endpoints"],
   call: CallOptions = {},
   isFixed = false,
-): Promise<BalsaClient> {
+): Promise<Client> {
   const isAddresses = typeof options === "string" || Array.isArray(options);
   const given = (isAddresses ? { endpoints: options } : options) as ClientOptions;
   if (typeof given !== "object" || given === null) {

@@ -24,9 +24,9 @@ export type { AppendAck, ProducerOptions } from "./producer/append-buffer.ts";
 export type { AppendExpectation, ConditionOptions } from "./producer/conditions.ts";
 export type { LeaderInfo } from "./connection/endpoints.ts";
 export type { OfTopic } from "./topics/further-partitions.ts";
-export type { BalsaLog, Log, LogOffsets } from "./log.ts";
-export type { BalsaClient, Client } from "./log-client.ts";
-export type { BalsaLogs, CreateLogOptions, LogInfo, LogOptions, Logs } from "./admin/logs.ts";
+export type { Log, LogOffsets } from "./log.ts";
+export type { Client } from "./log-client.ts";
+export type { Logs, CreateLogOptions, LogInfo, LogOptions } from "./admin/logs.ts";
 export { type ClientOptions, connect } from "./client.ts";
 export type { DelayOptions } from "./producer/delays.ts";
 export type {

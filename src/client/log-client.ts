@@ -15,9 +15,9 @@ import {
   type ClientPorts,
 } from "./connection/calls.ts";
 import { Endpoints, type LeaderInfo } from "./connection/endpoints.ts";
-import { type BalsaLog, type Log, LogHandle, OpenWriters } from "./log.ts";
+import { type Log, LogHandle, OpenWriters } from "./log.ts";
 import { LogBinding } from "./connection/log-binding.ts";
-import { type BalsaLogs, createLogs, idIn, type LogOptions, type Logs } from "./admin/logs.ts";
+import { type Logs, createLogs, idIn, type LogOptions } from "./admin/logs.ts";
 import { withOneTimeout } from "./admin/one-timeout.ts";
 import type { Names, Signatures } from "./usage-warnings.ts";
 import { ReadWindow } from "./reading/read-window.ts";
@@ -42,7 +42,7 @@ export const CLIENT_SETTINGS: Names<ClientSettings> = {
 
 const LOG_OPTIONS: Names<LogOptions> = { id: true };
 
-const LOGS_SIGNATURES: Signatures<BalsaLogs> = {
+const LOGS_SIGNATURES: Signatures<Logs> = {
   create: [true, "opaque", { ifNotExists: "boolean", partitions: true, ...CALL_OPTIONS }],
   extend: [true, true, { ...LOG_OPTIONS, ...CALL_OPTIONS }],
   list: [CALL_OPTIONS],
@@ -77,13 +77,6 @@ export interface Client extends Log, AsyncDisposable {
   close(): Promise<void>;
 }
 
-/** A client as Balsa returns it. Later releases may add members to this type. */
-export interface BalsaClient extends Client, BalsaLog {
-  log(name: string, options?: LogOptions): BalsaLog;
-  readonly logs: BalsaLogs;
-  on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaClient;
-}
-
 /**
  * Implements `connect` on the given ports. Closing the client closes their network.
  * @param isFixed whether reads go only to the given addresses, even if they fail there
@@ -94,7 +87,7 @@ export async function openClient(
   { clusterId, retry }: ClientSettings,
   call: CallOptions = {},
   isFixed = false,
-): Promise<BalsaClient> {
+): Promise<Client> {
   const policy = retryPolicy(retry);
   const { random, scheduler } = ports;
   const endpoints = new Endpoints(given, randomInteger(random, 0, given.length - 1), isFixed);
@@ -165,8 +158,8 @@ function checkLog(given: string, id: string | undefined): string {
   });
 }
 
-class LogClient extends LogHandle implements BalsaClient {
-  readonly logs: BalsaLogs;
+class LogClient extends LogHandle implements Client {
+  readonly logs: Logs;
   readonly #context: ClientContext;
   readonly #writers: OpenWriters;
   readonly #end: (error: LogError) => void;
@@ -186,7 +179,7 @@ class LogClient extends LogHandle implements BalsaClient {
     return this.#context.binding.clusterId;
   }
 
-  log(name: string, options?: LogOptions): BalsaLog {
+  log(name: string, options?: LogOptions): Log {
     const context = this.#context.forLog(name, idIn(options));
     context.mistakes?.checkOptions("log()", options, LOG_OPTIONS);
     return new LogHandle(context, this.#writers);

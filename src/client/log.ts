@@ -16,16 +16,14 @@ import type { LeaderInfo } from "./connection/endpoints.ts";
 import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
 import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
-import type { AlsoAccepted } from "./also-accepted.ts";
 import type { AnyNames } from "./usage-warnings.ts";
 import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
 import type { QueueOptions } from "./queues/queue-options.ts";
 import {
-  type AtOffset,
   refuseMissingKey,
   TAIL_OPTIONS,
-  type WideTailOptions,
+  type TailOptions,
   withPlainPositions,
 } from "./reading/read-options.ts";
 import { type ReadCallOptions, RecordReader } from "./reading/read-records.ts";
@@ -48,7 +46,7 @@ export interface LogOffsets {
 
 /**
  * One log of the cluster. Once the log is deleted, all calls fail with `LOG_NOT_FOUND`, even if a
- * new log gets the same name. Programs may implement this interface, so it gains no members.
+ * new log gets the same name.
  */
 export interface Log {
   readonly name: string;
@@ -58,9 +56,7 @@ export interface Log {
    */
   readonly id: string | undefined;
   producer<V = string | Uint8Array>(options?: ProducerOptions<V>): Producer<V>;
-  tail<V = Uint8Array, Start = never, End = never>(
-    options?: WideTailOptions<V, AlsoAccepted<Start, number>, AlsoAccepted<End, AtOffset>>,
-  ): Tail<V>;
+  tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
   /** Returns the log as a key-value map. The log needs compaction, or `key.index`. */
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
   /** Returns a member of a consumer group, whose position the log stores. */
@@ -75,10 +71,6 @@ export interface Log {
    * listener becomes a process warning.
    */
   on(event: "leader", listener: (leader: LeaderInfo) => void): Log;
-}
-
-/** A log as Balsa returns it. Later releases may add members to this type. */
-export interface BalsaLog extends Log {
   /**
    * Returns up to `count` records from `offset` on, and never waits for new ones. There are fewer
    * only at the end of the log. In a compacted log, they are the next records that are left.
@@ -87,12 +79,11 @@ export interface BalsaLog extends Log {
    * @param count default 1
    * @throws LogError OFFSET_TRIMMED if a forward read's offset is before the start of the log
    */
-  read<V = Uint8Array, const Offset = "end">(
-    offset: number | AlsoAccepted<Offset, "start" | "end">,
+  read<V = Uint8Array>(
+    offset: number | "start" | "end",
     count?: number,
     options?: ReadCallOptions<V>,
   ): Promise<LogRecord<V>[]>;
-  on(event: "leader", listener: (leader: LeaderInfo) => void): BalsaLog;
 }
 
 /** The busy producers, and the open groups and workers of a client, in all its logs. */
@@ -118,7 +109,7 @@ export class OpenWriters implements WriterOwner {
   }
 }
 
-export class LogHandle implements BalsaLog {
+export class LogHandle implements Log {
   readonly admin: Admin;
   readonly #context: ClientContext;
   readonly #writers: OpenWriters;
@@ -176,7 +167,7 @@ export class LogHandle implements BalsaLog {
     return this.#reader.read(offset, count ?? 1, options ?? {});
   }
 
-  tail<V = Uint8Array>(given?: WideTailOptions<V>): Tail<V> {
+  tail<V = Uint8Array>(given?: TailOptions<V>): Tail<V> {
     const options = withPlainPositions(given ?? {});
     this.#check("tail()", options, TAIL_OPTIONS);
     refuseMissingKey(options);

@@ -38,38 +38,21 @@
  */
 export const CLUSTER_VERSION = 13;
 
+/**
+ * The oldest version at which a log accepts appends. A leader first raises an older log to it, and
+ * a node talks only to peers that support it. A feature up to this version needs no gate.
+ */
+export const OLDEST_RUNNING_VERSION = 13;
+
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
 
-/** The first version with each feature. */
+/** The versions that the readers and writers of old data must tell apart. */
 export const SINCE_VERSION = {
-  timePeriods: 2,
   forgetfulDisks: 2,
   members: 3,
-  encryption: 4,
-  remoteStorage: 4,
-  names: 5,
-  lastingNames: 6,
   logs: 7,
-  queues: 8,
-  keyIndex: 8,
-  rest: 8,
-  kafka: 8,
-  keepUnprocessed: 9,
-  savedGroups: 9,
   largeQueues: 9,
-  delayedJobs: 9,
-  queueSettings: 9,
-  purges: 9,
-  createTime: 9,
-  topicSettings: 9,
-  kafkaMembers: 9,
   partitions: 9,
-  keepLastRecord: 10,
-  fittedSegments: 10,
-  rememberedDeletions: 10,
-  reencryption: 11,
   shortObjectLists: 12,
-  segmentRecords: 13,
-  compactionWindow: 13,
 } as const;

@@ -11,8 +11,6 @@ export type ErrorReason =
   | "closedInHandshake"
   /** The caller gave the id of a deleted log, whose name the node has forgotten. */
   | "deletedLogId"
-  /** The node runs a release that lacks the call: it has only the default log, or no queues. */
-  | "nodeTooOld"
   /** The TLS handshake failed for another reason than a closed connection. */
   | "noTls"
   /** The error wraps an unexpected exception, for example from a bug. `LogError.from` sets this. */

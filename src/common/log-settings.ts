@@ -1,5 +1,4 @@
 /** The table of a log's settings. Their parsers, checks, flags and help all derive from it. */
-import type { SINCE_VERSION } from "./cluster-version.ts";
 import {
   COMPACTION_STRATEGIES,
   MAX_RECORD_BYTES,
@@ -81,8 +80,8 @@ type Definition<Value> = ValueType<NonNullable<Value>> & {
   readonly fallback?: string;
   /** What the help shows as the default in place of "unlimited". */
   readonly fallbackNote?: string;
-  /** The cluster version that any value but `default` needs. */
-  readonly since?: keyof typeof SINCE_VERSION;
+  /** Entries and checkpoints leave this setting out while it has its default. */
+  readonly isSparse?: true;
   /** If Kafka has this setting too, the broker setting that holds its default. */
   readonly kafka?: string;
   /** A value besides -1 with which Kafka sets no limit. */
@@ -117,7 +116,7 @@ const TABLE = {
     key: "log.segment.records",
     kind: "count",
     range: [1, Number.MAX_SAFE_INTEGER],
-    since: "segmentRecords",
+    isSparse: true,
     describe: "Most records in a segment; a batch is never split; proposed by the first leader",
   },
   retentionMs: {
@@ -142,7 +141,7 @@ const TABLE = {
     key: "log.retention.keep.unprocessed",
     kind: "switch",
     default: false,
-    since: "keepUnprocessed",
+    isSparse: true,
     deletes: true,
     describe: "Retention deletes only records that all queues and groups have processed",
   },
@@ -167,7 +166,7 @@ const TABLE = {
     kind: "duration",
     range: [1, MAX_SETTING_MS],
     default: 86_400_000,
-    since: "compactionWindow",
+    isSparse: true,
     describe: "Length of the windows that the strategy time-window compacts separately",
   },
   minCleanableDirtyRatio: {
@@ -190,7 +189,7 @@ const TABLE = {
     key: "log.max.compaction.lag.ms",
     kind: "duration",
     range: [0, MAX_SETTING_MS],
-    since: "purges",
+    isSparse: true,
     kafka: "log.cleaner.max.compaction.lag.ms",
     kafkaUnlimited: "9223372036854775807",
     deletes: true,
@@ -210,7 +209,7 @@ const TABLE = {
     key: "log.compaction.keep.last.record",
     kind: "switch",
     default: false,
-    since: "keepLastRecord",
+    isSparse: true,
     deletes: true,
     describe: "A tombstone at the end of a compacted log stays until another record follows",
   },
@@ -232,14 +231,14 @@ const TABLE = {
     key: "log.key.index",
     kind: "switch",
     default: false,
-    since: "keyIndex",
+    isSparse: true,
     describe: "Index all records by key, for a key's history; proposed by the first leader",
   },
   remoteStorageEnable: {
     key: "log.remote.storage.enable",
     kind: "switch",
     default: false,
-    since: "remoteStorage",
+    isSparse: true,
     describe: "Copy sealed segments to remote.storage.location; proposed by the first leader",
   },
   localRetentionMs: {
@@ -247,7 +246,7 @@ const TABLE = {
     kind: "duration",
     range: [1, MAX_SETTING_MS],
     fallbackNote: "as long as the log has them",
-    since: "remoteStorage",
+    isSparse: true,
     kafka: "log.local.retention.ms",
     kafkaUnlimited: "-2",
     describe: "Age at which nodes delete their copy of a segment that the remote storage has",
@@ -257,7 +256,7 @@ const TABLE = {
     kind: "size",
     range: [1, Number.MAX_SAFE_INTEGER],
     fallbackNote: "all that the log has",
-    since: "remoteStorage",
+    isSparse: true,
     kafka: "log.local.retention.bytes",
     kafkaUnlimited: "-2",
     describe: "Size that stays on each node when such copies are deleted",
@@ -268,7 +267,7 @@ const TABLE = {
     choices: ["CreateTime", "LogAppendTime"],
     default: "LogAppendTime",
     fallback: "CreateTime",
-    since: "createTime",
+    isSparse: true,
     kafka: "log.message.timestamp.type",
     describe: "Whether Kafka clients see the producer's time of a record or the leader's",
   },
@@ -277,7 +276,7 @@ const TABLE = {
     kind: "size",
     range: [0, MAX_KAFKA_MESSAGE_BYTES],
     fallbackNote: "only the limits of all records and batches",
-    since: "topicSettings",
+    isSparse: true,
     kafka: "message.max.bytes",
     describe: "Size of the largest batch that the Kafka port takes, at most 1048588",
   },
@@ -285,16 +284,12 @@ const TABLE = {
 
 type Table = typeof TABLE;
 
-/** The features that settings need. */
-export type SettingFeature = Extract<Table[SettingName], { since: string }>["since"];
-
 export type DeletingSetting = {
   [Name in SettingName]: Table[Name] extends { deletes: true } ? Name : never;
 }[SettingName];
 
 export type Setting = Definition<LogSettings[SettingName]> & {
   readonly name: SettingName;
-  readonly since?: SettingFeature;
 };
 
 /** All settings, in the order in which they are shown. */
@@ -309,14 +304,4 @@ export function settingByName(name: SettingName): Setting {
 /** Shortens `log.segment.bytes` to `segment.bytes`. Keys such as `snapshot.*` stay as they are. */
 export function shortKey(key: string): string {
   return key.replace(/^log\./, "");
-}
-
-/** Returns the features that these values need, each with the setting that needs it. */
-export function featuresOf(
-  values: Partial<Record<SettingName, unknown>>,
-): readonly (readonly [SettingFeature, Setting])[] {
-  return SETTINGS.flatMap((setting) => {
-    const isDefault = (values[setting.name] ?? setting.default) === setting.default;
-    return isDefault || setting.since === undefined ? [] : [[setting.since, setting] as const];
-  });
 }

@@ -1,7 +1,7 @@
 import { toWireChanges } from "../client/admin/settings.ts";
 import { checkClusterId, systemPorts } from "../client/system-client.ts";
 import {
-  type BalsaClient,
+  type Client,
   CLIENT_SETTINGS,
   type ClientSettings,
   openClient,
@@ -77,10 +77,7 @@ const MAX_READY_POLLS = 2500;
  * @throws LogError INVALID_ARGUMENT, CORRUPT, STORAGE_FULL, or UNAVAILABLE if the directory is in
  *   use (with the `reason` "inUse") or the disk fails
  */
-export async function open(
-  directory: string | URL,
-  options: OpenOptions = {},
-): Promise<BalsaClient> {
+export async function open(directory: string | URL, options: OpenOptions = {}): Promise<Client> {
   const path = await pathOf(directory);
   checkOptions(options);
   await checkTimers("open()");
@@ -96,7 +93,7 @@ export async function open(
   }
 }
 
-async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<BalsaClient> {
+async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Client> {
   const { dataDirectory, nodeId } = resolved.config.node;
   const logger = quietLogger(dataDirectory);
   const halted = new AbortController();

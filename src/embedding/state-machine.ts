@@ -1,4 +1,3 @@
-import type { AlsoAccepted } from "../client/also-accepted.ts";
 import type { ConditionOptions } from "../client/producer/conditions.ts";
 import type { AppendInput, LogRecord } from "../client/record.ts";
 import type { Names } from "../client/usage-warnings.ts";
@@ -77,10 +76,7 @@ export interface StateNode<Result = unknown> {
    * @throws NotAppliedError if the record is written, but its result is missing
    * @throws LogError whose `outcome` says whether the record may have been written
    */
-  append<Input = never>(
-    input: AppendInput | AlsoAccepted<Input, string | Uint8Array>,
-    options?: StateAppendOptions,
-  ): Promise<Result>;
+  append(input: AppendInput | string | Uint8Array, options?: StateAppendOptions): Promise<Result>;
   /**
    * Resolves when this node's state includes everything that was appended on any node before the
    * call. A read of the state is then linearizable.

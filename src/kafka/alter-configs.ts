@@ -2,11 +2,9 @@
  * This file handles the Kafka requests that change the settings of topics. Clients send them to any
  * node.
  */
-import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";
-import { leaderIn, type LogApi, type NodeApi } from "../runtime/node-api.ts";
-import { refuseDuringUpgrade } from "../runtime/replica/cluster-versions.ts";
+import { leaderIn, type LogApi } from "../runtime/node-api.ts";
 import { changeTopicSettings, checkTopicSettings, requestOf } from "../service/settings.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import {
@@ -17,7 +15,6 @@ import {
   textOf,
   refusalIfTooMany,
 } from "./admin-requests.ts";
-import { knownClusterVersion } from "./cluster-version.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { kafkaCodeOf, KafkaError } from "./errors.ts";
 import { logOfTopic } from "./partitions.ts";
@@ -27,12 +24,7 @@ import {
   OPERATION,
   RESOURCE,
 } from "./protocol/configs.ts";
-import {
-  changesOf,
-  requireVersionOf,
-  type TopicSetting,
-  withOthersReset,
-} from "./topic-settings.ts";
+import { changesOf, type TopicSetting, withOthersReset } from "./topic-settings.ts";
 
 /**
  * The time limit for a change, because the request has no timeout of its own. It is below the 30
@@ -122,8 +114,7 @@ async function alter(
   for (;;) {
     try {
       const log = await logOfTopic(context, name, "admin", call);
-      const changes = changesOf(settings, await committedSettings(log, node), node);
-      requireVersionOf(changes, knownClusterVersion(node));
+      const changes = changesOf(settings, await committedSettings(log), node);
       checkTopicSettings(node, log, changes);
 
       scope.signal.throwIfAborted();
@@ -139,21 +130,10 @@ async function alter(
   }
 }
 
-async function committedSettings(log: LogApi, node: NodeApi): Promise<LogSettings> {
+async function committedSettings(log: LogApi): Promise<LogSettings> {
   const replica = log.replica();
   const { reader } = replica;
   await reader.offsets("linearizable");
-
-  // The change needs a cluster that has been upgraded far enough, because a leader that runs an
-  // older release would silently ignore settings that it does not know.
-  if (replica.clusterVersion() < SINCE_VERSION.topicSettings) {
-    refuseDuringUpgrade(knownClusterVersion(node), "topicSettings");
-    throw new KafkaError(
-      "POLICY_VIOLATION",
-      `this call needs cluster version ${SINCE_VERSION.topicSettings}; ` +
-        "use Balsa's command line, or run `balsa upgrade`, which cannot be undone",
-    );
-  }
 
   const settings = replica.settings.current();
   if (settings !== undefined) return settings;

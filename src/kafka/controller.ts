@@ -3,7 +3,6 @@
  * default log. Another node cannot just refuse such a change. The client library librdkafka does
  * not retry a refused change, and keeps sending new changes to a former controller for minutes.
  */
-import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { leaderIn } from "../runtime/node-api.ts";
 import {
@@ -12,7 +11,6 @@ import {
   type AdminResult,
   type RequestScope,
 } from "./admin-requests.ts";
-import { knownClusterVersion } from "./cluster-version.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 
 /**
@@ -22,7 +20,7 @@ import type { KafkaCall, KafkaContext } from "./context.ts";
  */
 export function forwardsToController({ node }: KafkaContext): boolean {
   const leaderId = leaderIn(node.defaultLog.status()) ?? node.nodeId;
-  return leaderId !== node.nodeId && knownClusterVersion(node) >= SINCE_VERSION.keepLastRecord;
+  return leaderId !== node.nodeId;
 }
 
 /**

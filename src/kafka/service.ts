@@ -1,9 +1,7 @@
 import type { NodeService } from "../service/handlers.ts";
 import { alterConfigs, incrementalAlterConfigs } from "./alter-configs.ts";
-import { announcedVersions, ASKS_EACH_BROKER } from "./announced-versions.ts";
 import { Brokers } from "./brokers.ts";
 import { KafkaBudgets } from "./budgets.ts";
-import { knownClusterVersion } from "./cluster-version.ts";
 import { describeConfigs } from "./configs.ts";
 import { KafkaConnection, type KafkaSocket, type Serve } from "./connection.ts";
 import type { Handler, KafkaContext } from "./context.ts";
@@ -62,6 +60,9 @@ function route<A extends Api>(api: A, handler: Handler<A>): Route {
   return { api, handler };
 }
 
+/** A client that sends this version of ApiVersions, or a later one, asks every broker. */
+const ASKS_EACH_BROKER = 3;
+
 const apiVersions: Handler<typeof API_VERSIONS> = async (context, _request, call) => {
   if (call.version < ASKS_EACH_BROKER && (await closeIfCutOff(context, call))) {
     // This node cannot reach a majority, so the client should ask another. A TCP reset is needed,
@@ -69,7 +70,7 @@ const apiVersions: Handler<typeof API_VERSIONS> = async (context, _request, call
     call.session.reset();
     return undefined;
   }
-  return { error: "NONE", apis: announced(context, call.version) };
+  return { error: "NONE", apis: ANNOUNCED };
 };
 
 /** The calls that the port serves. */
@@ -105,10 +106,11 @@ export const ROUTES: readonly Route[] = [
 
 const ROUTE_OF = new Map(ROUTES.map((one) => [one.api.key, one]));
 
-function announced({ node }: KafkaContext, askedIn: number): ReturnType<typeof announcedVersions> {
-  const apis = ROUTES.map(({ api }) => api);
-  return announcedVersions(apis, knownClusterVersion(node), askedIn);
-}
+const ANNOUNCED = ROUTES.map(({ api: { key, versions } }) => ({
+  key,
+  min: versions[0],
+  max: versions[1],
+}));
 
 export interface KafkaServiceOptions
   extends Pick<KafkaContext, "random" | "decompress" | "topics"> {
@@ -166,7 +168,7 @@ export class KafkaService {
       // Every client can read this answer, and then asks again with a version from the list.
       const refusal = {
         error: "UNSUPPORTED_VERSION",
-        apis: announced(this.#context, version),
+        apis: ANNOUNCED,
       } as const;
       return encodeResponse(API_VERSIONS, 0, correlationId, refusal);
     }

@@ -4,29 +4,20 @@
  * These are fitted and not refused, because after a refusal MirrorMaker lets its producer create
  * the topic without any settings.
  */
-import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { nearest } from "../common/nearest.ts";
 import { SETTING_NAMES, settingValueOf } from "../runtime/config/log-setting-text.ts";
-import {
-  featuresOf,
-  MAX_KAFKA_MESSAGE_BYTES,
-  type SettingName,
-  settingByName,
-  SETTINGS,
-  shortKey,
-} from "../common/log-settings.ts";
+import { type SettingName, settingByName, SETTINGS } from "../common/log-settings.ts";
 import { InvalidValue } from "../runtime/config/quantity.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import {
   compacts,
   deletes,
-  kafkaTopicChanges,
+  KAFKA_TOPIC_CHANGES,
   type LogSettings,
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../runtime/settings-api.ts";
 import { votersOf } from "./admin-requests.ts";
-import { knownClusterVersion } from "./cluster-version.ts";
 import { KafkaError } from "./errors.ts";
 import { fixedSettings } from "./fixed-settings.ts";
 import { OPERATION } from "./protocol/configs.ts";
@@ -70,15 +61,7 @@ const KEEP_ALL: Changes = {
  */
 export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Partial<LogSettings> {
   const defaults = topicDefaults(node);
-  const version = knownClusterVersion(node);
-  const changes: Changes = { ...kafkaTopicChanges(version), ...changesOf(given, defaults, node) };
-  // A cluster of an older version cannot store `max.message.bytes`. If the client gives that
-  // setting its default value, the setting is dropped and causes no error, because clients that
-  // copy another topic's settings send the defaults too.
-  const isOld = version < SINCE_VERSION.topicSettings;
-  if (isOld && changes.maxMessageBytes === MAX_KAFKA_MESSAGE_BYTES) {
-    changes.maxMessageBytes = undefined;
-  }
+  const changes: Changes = { ...KAFKA_TOPIC_CHANGES, ...changesOf(given, defaults, node) };
   // Without a remote store, the copy of a tiered topic keeps all its records on the nodes.
   if (changes.remoteStorageEnable === true && !node.catalogue.hasRemoteStore()) {
     changes.remoteStorageEnable = false;
@@ -87,7 +70,7 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
 }
 
 function topicDefaults(node: NodeApi): LogSettings {
-  return { ...node.catalogue.defaultSettings(), ...kafkaTopicChanges(knownClusterVersion(node)) };
+  return { ...node.catalogue.defaultSettings(), ...KAFKA_TOPIC_CHANGES };
 }
 
 /**
@@ -136,22 +119,7 @@ export function changesOf(
   }
 
   if (changes["cleanupPolicy"] === "") Object.assign(changes, KEEP_ALL);
-  return { ...changes, ...impliedBy({ ...current, ...changes }, knownClusterVersion(node)) };
-}
-
-/**
- * Refuses changes that need a newer cluster version. They may be passed on to a leader of an older
- * release, which would ignore them. The caller has confirmed that this node is not behind.
- */
-export function requireVersionOf(changes: Partial<LogSettings>, clusterVersion: number): void {
-  for (const [feature, { key }] of featuresOf(changes)) {
-    if (clusterVersion >= SINCE_VERSION[feature]) continue;
-    throw new KafkaError(
-      "INVALID_CONFIG",
-      `${shortKey(key)} needs cluster version ${SINCE_VERSION[feature]}; ` +
-        "start the new program on all nodes, and run `balsa upgrade`, which cannot be undone",
-    );
-  }
+  return { ...changes, ...impliedBy({ ...current, ...changes }) };
 }
 
 function unknownSetting(key: string, fixedKeys: readonly string[]): InvalidValue {
@@ -195,7 +163,7 @@ function valueOf(name: SettingName, text: string): LogSettings[SettingName] | ""
  * Returns the extra changes that turn a combination of settings that only Kafka allows into one
  * that Balsa allows. These changes never make a limit stricter.
  */
-function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
+function impliedBy(settings: LogSettings): Changes {
   const { maxCompactionLagMs, minCompactionLagMs, retentionBytes = Infinity } = settings;
   const implied: Changes = {};
 
@@ -206,9 +174,6 @@ function impliedBy(settings: LogSettings, clusterVersion: number): Changes {
   } else if (retentionBytes < settings.segmentBytes) {
     const bytes = Math.max(retentionBytes, MIN_FITTED_SEGMENT_BYTES);
     implied.retentionBytes = Math.min(bytes, settings.segmentBytes);
-    if (clusterVersion < SINCE_VERSION.fittedSegments) {
-      implied.segmentBytes = implied.retentionBytes;
-    }
   }
 
   // Kafka compares the local limits with the others only if the topic has remote storage.

@@ -17,7 +17,6 @@ import {
   refusalIfTooMany,
   votersOf,
 } from "./admin-requests.ts";
-import { knownClusterVersion } from "./cluster-version.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import {
   collectTopicResults,
@@ -35,7 +34,7 @@ import {
   NO_TOPIC_ID,
 } from "./protocol/topics.ts";
 import { topicIdOf } from "./topic-id.ts";
-import { logSettingsOf, requireVersionOf } from "./topic-settings.ts";
+import { logSettingsOf } from "./topic-settings.ts";
 
 /** The number with which a client leaves a choice to the broker. */
 const ANY = -1;
@@ -138,8 +137,6 @@ async function createAtController(
   { changes, name, partitions }: WantedLog,
   scope: RequestScope,
 ): Promise<NewLog> {
-  requireVersionOf(changes, knownClusterVersion(context.node));
-
   const { catalogue } = context.node;
   const hasRoom = (await catalogue.list("local")).length + partitions < MAX_LOGS;
   const { changes: given, unlimited } = requestOf(changes);

@@ -94,6 +94,8 @@ interface Surroundings {
   readonly warn?: ((message: string) => void) | undefined;
   /** The workers that run compactions. If omitted, compactions run on this thread. */
   readonly compactionWorkers?: CompactionWorkers;
+  /** Replaces `OLDEST_RUNNING_VERSION`, so that a test can make an old log and upgrade it. */
+  readonly oldestVersion?: number | undefined;
   /** A hook for checkers. It sees the entries that this node creates as the leader of a log. */
   readonly observeEntries?: ((frames: FrameBlock, log: LogRef) => void) | undefined;
   /** A hook for checkers. It sees each answer from which this node may take a peer's disk mark. */

@@ -7,4 +7,4 @@ export {
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../statemachine/settings.ts";
-export { kafkaTopicChanges } from "./replica/cluster-versions.ts";
+export { KAFKA_TOPIC_CHANGES } from "./replica/cluster-versions.ts";

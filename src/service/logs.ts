@@ -12,12 +12,7 @@ import {
   sequenceOf,
 } from "../common/log-id.ts";
 import { nearest } from "../common/nearest.ts";
-import {
-  namesOnePartition,
-  partitionName,
-  partitionOf,
-  partitionsOf,
-} from "../common/partition-name.ts";
+import { partitionOf, partitionsOf } from "../common/partition-name.ts";
 import { Scope, sleep } from "../common/scope.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";
 import type {
@@ -149,17 +144,6 @@ export async function countPartitions(node: NodeApi, topic: string): Promise<num
 }
 
 /**
- * Returns the number of partitions if the log is the first of several. Answers to readers carry it,
- * so that a reader of the topic's bare name also learns of partitions that are added later.
- */
-export function partitionsBeside({ log, node }: ServiceContext): number | undefined {
-  if (log.name === DEFAULT_LOG.name || namesOnePartition(log.name)) return undefined;
-  let count = 1;
-  while (node.named(partitionName(log.name, count)) !== undefined) count++;
-  return count > 1 ? count : undefined;
-}
-
-/**
  * Handles `ListLogs`. Every caller sees the default log, because every caller can get its status.
  */
 export async function listLogs(
@@ -247,12 +231,6 @@ export async function createLog(
     id,
     partitions,
     knownSettings: SETTINGS.map(({ key }) => shortKey(key)),
-    // Older clients read these in place of the list.
-    knowsKeyIndex: true,
-    knowsKeepUnprocessed: true,
-    knowsMaxCompactionLag: true,
-    knowsTopicSettings: true,
-    knowsKeepLastRecord: true,
   };
 }
 

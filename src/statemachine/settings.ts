@@ -1,4 +1,3 @@
-import { FIRST_CLUSTER_VERSION, SINCE_VERSION } from "../common/cluster-version.ts";
 import {
   type LogSettings as PublicSettings,
   MAX_KAFKA_MESSAGE_BYTES,
@@ -89,8 +88,8 @@ const SORTED: readonly Setting[] = SETTINGS.toSorted((a, b) => (a.name < b.name 
  */
 export function settingsFields(settings: LogSettings): Readonly<Record<string, unknown>> {
   const fields: Record<string, unknown> = {};
-  for (const { name, since } of SORTED) {
-    const isUnused = since !== undefined && settings[name] === DEFAULT_LOG_SETTINGS[name];
+  for (const { name, isSparse } of SORTED) {
+    const isUnused = isSparse === true && settings[name] === DEFAULT_LOG_SETTINGS[name];
     if (!isUnused && settings[name] !== undefined) fields[name] = settings[name];
   }
   return fields;
@@ -113,23 +112,20 @@ export function areSameSettings(a: LogSettings, b: LogSettings): boolean {
 }
 
 /** Returns one line that says why these settings cannot be proposed, or undefined if they can. */
-export function settingsProblem(settings: LogSettings, clusterVersion: number): string | undefined {
+export function settingsProblem(settings: LogSettings): string | undefined {
   if ((settings.maxMessageBytes ?? 0) > MAX_KAFKA_MESSAGE_BYTES) {
     return `a record has at most 1 MiB, so max.message.bytes is at most ${MAX_KAFKA_MESSAGE_BYTES}`;
   }
   const invalid = SORTED.find((one) => !isValid(one, settings[one.name]))?.name;
   if (invalid !== undefined) return `${invalid} cannot be ${JSON.stringify(settings[invalid])}`;
-  return badCombination(settings, clusterVersion)?.message;
+  return badCombination(settings)?.message;
 }
 
 /**
  * Finds settings whose values are valid alone but not together.
- * @param clusterVersion the version whose rules apply. The default is the oldest, because the
- *   settings in a node's configuration file must be valid in every version.
  */
 export function badCombination(
   settings: LogSettings,
-  clusterVersion: number = FIRST_CLUSTER_VERSION,
 ): { readonly key: SettingName; readonly message: string } | undefined {
   const { cleanupPolicy, segmentBytes, retentionBytes, retentionMs } = settings;
   const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
@@ -142,8 +138,7 @@ export function badCombination(
     };
   }
 
-  const fitsSegments = clusterVersion >= SINCE_VERSION.fittedSegments;
-  const leastBytes = Math.min(segmentBytes, fitsSegments ? MIN_FITTED_SEGMENT_BYTES : segmentBytes);
+  const leastBytes = Math.min(segmentBytes, MIN_FITTED_SEGMENT_BYTES);
   if (retentionBytes !== undefined && retentionBytes < leastBytes) {
     return {
       key: "retentionBytes",

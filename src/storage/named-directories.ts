@@ -1,5 +1,4 @@
 import { assert } from "../common/assert.ts";
-import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { FatalError } from "../common/errors.ts";
 import { isLogId, type LogId, sequenceOf } from "../common/log-id.ts";
 import type { DataDirectory } from "./data-directory.ts";
@@ -292,8 +291,7 @@ export class NamedDirectories {
   async #saveGroups(id: LogId): Promise<boolean> {
     const fileSystem = this.#fileSystem;
     const path = namedLogPath(this.#path, id);
-    const { disks, journal, storedJournal } = this.#root;
-    if (disks.current.clusterVersion < SINCE_VERSION.savedGroups) return false;
+    const { journal, storedJournal } = this.#root;
     if (!(await this.#wasUsed(id))) return false;
 
     // If an earlier call has already saved the log's journal entries, reuse them. Opening the log

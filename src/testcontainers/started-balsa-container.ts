@@ -7,7 +7,7 @@ import type {
 } from "testcontainers";
 import { confirmedLeader } from "../chaos/confirmed-leader.ts";
 import { type ClientOptions, connect } from "../client/client.ts";
-import type { BalsaClient } from "../client/log-client.ts";
+import type { Client } from "../client/log-client.ts";
 import { rejectUnknownOptions } from "../client/usage-warnings.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { Sequencer } from "../common/promises.ts";
@@ -139,7 +139,7 @@ export class StartedBalsaContainer extends library.AbstractStartedContainer {
   }
 
   /** Connects a client, which `close` closes. */
-  connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<BalsaClient> {
+  connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<Client> {
     return this.#clients.connect({ endpoints: this.endpoints }, settings, () => this.#checkOpen());
   }
 

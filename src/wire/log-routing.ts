@@ -1,10 +1,8 @@
-// This file defines how a call names its log. An older node ignores fields and metadata that it
-// does not know, and would serve its only log. So the calls for a named log go to "twins" of the
-// two services, which have the same calls under other service names. An older node refuses them.
-import { withReason } from "../common/error-reasons.ts";
+// This file defines how a call names its log. The calls for a named log go to "twins" of the two
+// services, which have the same calls under other service names and demand the log's id. So a call
+// that has lost its metadata is refused, and does not reach the default log.
 import { LogError } from "../common/errors.ts";
 import { isLogId, type LogId } from "../common/log-id.ts";
-import type { CallName } from "./call-network.ts";
 import type { NotInNamedLogAdmin } from "./messages/admin-messages.ts";
 import type { NotInNamedLog } from "./messages/log-messages.ts";
 
@@ -51,43 +49,4 @@ export function logIdIn(metadata: unknown): LogId | LogError {
   return new LogError("INVALID_ARGUMENT", `the metadata ${LOG_ID_KEY} ${fault}`, {
     hint: "ResolveLog gives the id for a name; the default log has none, and is served by Log",
   });
-}
-
-const NO_QUEUES = "has no queues";
-const NO_NAMED_LOGS = "has only the default log";
-
-/** What a node cannot do if it does not know a call that a later release has added. */
-const LACKS: ReadonlyMap<string, string> = new Map(
-  Object.entries({
-    ResolveLog: NO_NAMED_LOGS,
-    ListLogs: NO_NAMED_LOGS,
-    CreateLog: NO_NAMED_LOGS,
-    DeleteLog: NO_NAMED_LOGS,
-    Work: NO_QUEUES,
-    Queues: NO_QUEUES,
-    RetryJobs: NO_QUEUES,
-    DropJobs: NO_QUEUES,
-    DeleteQueue: NO_QUEUES,
-    ChangeQueue: "cannot pause or change a queue",
-    CheckRepeat: "cannot compare a repeated input",
-    DelayLimit: "runs a delayed job at once",
-  } satisfies Partial<Record<CallName, string>>),
-);
-
-/** Returns the error for a node that does not know a call, if a later release has added it. */
-export function nodeTooOld(unknownMethod: string): LogError | undefined {
-  const [, service = "", call = ""] = /(balsa\.[\w.]+)\/(\w+)/.exec(unknownMethod) ?? [];
-  const isOfTwin = [...TWINS.values()].includes(service);
-  const lack = LACKS.get(call) ?? (isOfTwin ? NO_NAMED_LOGS : undefined);
-  return lack === undefined ? undefined : earlierNode(lack);
-}
-
-/**
- * Returns the error for a call that the node's older version cannot serve.
- * @param lack what that version does not do, such as `has no queues`
- */
-export function earlierNode(lack: string): LogError {
-  const message = `the node is of an earlier version, which ${lack}`;
-  const hint = "upgrade every node, then run `balsa upgrade`, which cannot be undone";
-  return withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", message, { hint }));
 }

@@ -13,7 +13,6 @@ import { isOwnError } from "./call-network.ts";
 import { DETAILS_KEY, encodeErrorInfo } from "./codecs/error-info.ts";
 import { decodeError, encodeError, encodeText, STATUS_OF_CODE, textOf } from "./error-fields.ts";
 import { STATUS_WORDING } from "./grpc/grpc-internals.ts";
-import { nodeTooOld } from "./log-routing.ts";
 
 /** The status with which grpc-js ends a failed call. */
 interface CallStatus {
@@ -109,8 +108,6 @@ export function fromStatus(failed: FailedCall, mayHaveEffect: boolean): LogError
   const details = typeof failed.details === "string" ? failed.details : "";
   const sent = readError(failed, details);
   if (sent !== undefined) return sent;
-  const tooOld = failed.code === grpcStatus.UNIMPLEMENTED ? nodeTooOld(details) : undefined;
-  if (tooOld !== undefined) return tooOld;
   const bare = bareStatus(failed.code, details);
   const outcome: Outcome = mayHaveEffect && bare.reached ? "unknown" : "failed";
   const error = new LogError(bare.code, bare.message, { outcome, hint: bare.hint, cause: failed });
@@ -173,7 +170,7 @@ function bareStatus(code: unknown, details: string): Bare {
     case grpcStatus.UNIMPLEMENTED:
     case grpcStatus.NOT_FOUND: {
       if (!STATUS_WORDING.unknownMethod.test(details)) return notFromNode(details || "no route");
-      const hint = "is this the client address of a Balsa node of the same version?";
+      const hint = "give the client address of a node, and upgrade the nodes before their clients";
       return { code: "INVALID_ARGUMENT", message, reached: false, hint };
     }
 

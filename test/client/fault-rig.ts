@@ -1,4 +1,4 @@
-import type { BalsaClient, Log } from "../../src/client/index.ts";
+import type { Client, Log } from "../../src/client/index.ts";
 import type { ClientSettings } from "../../src/client/log-client.ts";
 import { type ErrorCode, LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
@@ -66,7 +66,7 @@ export function refusing(code: ErrorCode): NodeFault {
 
 export interface Caller {
   readonly host: ClientProcess;
-  readonly connect: (settings?: ClientSettings) => Promise<BalsaClient>;
+  readonly connect: (settings?: ClientSettings) => Promise<Client>;
 }
 
 export interface FaultRig {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { describe, expect, it } from "vitest";
-import type { BalsaClient } from "../../src/client/index.ts";
+import type { Client } from "../../src/client/index.ts";
 import { LogError } from "../../src/common/errors.ts";
 import type { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { type FaultRig, startFaultRig } from "./fault-rig.ts";
@@ -63,7 +63,7 @@ async function giveUp(
 /** Runs one trial with a new client, and returns what was wrong. */
 async function judge(
   { caller, orders }: FaultRig,
-  witness: BalsaClient,
+  witness: Client,
   prepare: Prepare,
   trial: Trial,
 ) {

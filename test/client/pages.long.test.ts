@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { StreamedCalls } from "../../src/client/reading/streamed-calls.ts";
-import type { BalsaLog } from "../../src/index.ts";
+import type { Log } from "../../src/index.ts";
 import { createTestCluster } from "../../src/testing/index.ts";
 import { rounds, SEED } from "../support/seed.ts";
 import { startFaultRig } from "./fault-rig.ts";
@@ -133,7 +133,7 @@ describe("A page", () => {
     const reads = vi.spyOn(StreamedCalls.prototype, "ask");
     onTestFinished(() => reads.mockRestore());
 
-    const pageBefore = async (offset: Parameters<BalsaLog["read"]>[0]) => {
+    const pageBefore = async (offset: Parameters<Log["read"]>[0]) => {
       for (const spy of [lookups, reads]) spy.mockClear();
       const page = await rig.cluster.result(rig.reader.read(offset, 20, backward));
       const sizes = reads.mock.settledResults.map(({ value }) => value.frames.length);

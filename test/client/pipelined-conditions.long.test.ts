@@ -17,7 +17,6 @@ async function start() {
     /** The most batches that were unanswered on one stream since the last reset. */
     mostInFlight: 0,
     loses: "nothing" as "nothing" | "failures" | "answers" | "appends",
-    isOlderNode: false,
     /** Ends the losses, and resets the connection. */
     reset(): void {
       simulation.calls.reset(host.link);
@@ -36,9 +35,8 @@ async function start() {
     },
     received(name, _address, message) {
       if (name !== "AppendStream") return;
-      const { opened, acks, failures } = message as AppendStreamResponse;
+      const { acks, failures } = message as AppendStreamResponse;
       inFlight -= (acks?.sequences.length ?? 0) + failures.length;
-      if (opened && link.isOlderNode) Object.assign(opened, { pipelinesConditions: false });
       if (link.loses === "failures") Object.assign(message, { failures: [] });
       if (link.loses === "answers") Object.assign(message, { acks: null, failures: [] });
     },
@@ -128,20 +126,6 @@ describe("Appends with conditions through one producer", () => {
     const append = appender(options);
     expect(await all(times(5, (at) => append(`k${at}`, null)))).toEqual([1, 2, 3, 4, 5]);
     expect(link.mostInFlight).toBe(most);
-  });
-
-  it("go one at a time to an older node, also those that were in flight before", async () => {
-    const { all, appender, link, simulation } = await start();
-    const append = appender();
-    link.loses = "appends";
-    const before = [append("a", null), append("old", null), append("a", 1), append("b")];
-    await simulation.runFor(200);
-    expect(link.mostInFlight).toBe(4);
-    link.isOlderNode = true;
-    link.reset();
-    expect(await all(before)).toEqual([1, FALSE, 2, 3]);
-    expect(await all([append("c", null), append("d", null)])).toEqual([4, 5]);
-    expect(link.mostInFlight).toBe(1);
   });
 });
 

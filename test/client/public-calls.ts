@@ -1,19 +1,13 @@
 import { expect } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
-import {
-  type BalsaLog,
-  type BalsaClient,
-  codecs,
-  type Log,
-  type TailOptions,
-} from "../../src/client/index.ts";
+import { type Log, type Client, codecs, type TailOptions } from "../../src/client/index.ts";
 import type { Clock, Scheduler } from "../../src/common/ports.ts";
 import type { Caller, FaultRig } from "./fault-rig.ts";
 
 export interface CallSetting {
-  readonly client: BalsaClient;
+  readonly client: Client;
   readonly host: { readonly clock: Clock; readonly process: { readonly scheduler: Scheduler } };
-  readonly log: BalsaLog;
+  readonly log: Log;
   /**
    * A unique key, which also serves as a name. The log's last record has this key and the value
    * "given", and is at `offset`.
@@ -184,7 +178,7 @@ export async function tryCall(
   { connect, host }: Caller,
   call: PublicCall,
 ): Promise<void> {
-  let client: BalsaClient | undefined;
+  let client: Client | undefined;
   try {
     await tryCallOn(orders, host, async () => (client = await connect()), call);
   } finally {
@@ -196,7 +190,7 @@ export async function tryCall(
 export async function tryCallOn(
   orders: Log,
   host: CallSetting["host"],
-  connect: () => Promise<BalsaClient>,
+  connect: () => Promise<Client>,
   { prepare, run, writes = [] }: PublicCall,
 ): Promise<void> {
   const key = `run${(await orders.offsets()).highWatermark}x`;

@@ -1,6 +1,4 @@
 import { describe, expect, onTestFinished } from "vitest";
-import { reasonOf } from "../../src/common/error-reasons.ts";
-import { nodeTooOld } from "../../src/wire/log-routing.ts";
 import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
 
 // A node serves a deleted log until it has noted the deletion on its disk.
@@ -182,13 +180,5 @@ describe("The operator's calls for queues", () => {
     await cluster.sleep(12_000);
     await cluster.restart("n1");
     expect(await listed).toEqual([]);
-  });
-
-  it.each(["Log/Queues", "NamedLog/Work"])("tell a node without %s to upgrade", (method) => {
-    const error = nodeTooOld(`The server does not implement the method /balsa.log.v1.${method}`);
-    expect([reasonOf(error), error?.message]).toEqual([
-      "nodeTooOld",
-      expect.stringContaining("the node is of an earlier version, which has no queues; upgrade"),
-    ]);
   });
 });

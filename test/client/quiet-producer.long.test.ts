@@ -2,7 +2,6 @@ import { setImmediate } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
-import { LogError } from "../../src/common/errors.ts";
 import { killed, startFaultRig } from "./fault-rig.ts";
 
 /** A producer appends one record, and is quiet while another one appends fifty. */
@@ -48,15 +47,6 @@ describe("A producer that has been quiet", () => {
     const { cluster, other, searches } = await quietProducer();
     await cluster.result(other.admin.trim(51));
     expect(await searches()).toHaveLength(1);
-  });
-
-  it("reads the log itself if the node is too old to search", async () => {
-    const { cluster, searches } = await quietProducer();
-    const FindAppends = () => Promise.reject(new LogError("INVALID_ARGUMENT", "no such call"));
-    for (const { service } of cluster.simulation.hosts) {
-      Object.assign(service?.handlers ?? {}, { FindAppends });
-    }
-    expect(await searches()).toEqual(["FindAppends from 51", "Tail from 51"]);
   });
 
   it("continues at its leader without opening its name again", async () => {

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { backgroundScheduler, systemClock } from "../../src/common/system-ports.ts";
-import { type BalsaClient, connect } from "../../src/index.ts";
+import { type Client, connect } from "../../src/index.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
 import { batchOf } from "../support/raw-log-client.ts";
@@ -10,7 +10,7 @@ import { batchOf } from "../support/raw-log-client.ts";
 const BATCH = Array.from({ length: 20 }, () => "x".repeat(400));
 
 let cluster: FakeCluster;
-let client: BalsaClient;
+let client: Client;
 let leader: FakeNode;
 let follower: FakeNode;
 /** The number of batches in each read of a node. */

@@ -1,10 +1,9 @@
 import { getMaxListeners, setMaxListeners } from "node:events";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import {
-  type BalsaLog,
+  type Log,
   type Client,
   codecs,
-  type Log,
   type LogSettings,
   type ReadCallOptions,
 } from "../../src/index.ts";
@@ -25,7 +24,7 @@ async function start(settings: Partial<LogSettings> = {}) {
 }
 
 async function textOf(
-  log: BalsaLog,
+  log: Log,
   offset: number | "start" | "end",
   count?: number,
   options?: ReadCallOptions<string>,

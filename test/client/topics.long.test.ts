@@ -1,6 +1,6 @@
 import { describe, expect, vi } from "vitest";
 import { usageWarnings } from "../../src/client/client-warnings.ts";
-import type { BalsaLog, Log } from "../../src/client/index.ts";
+import type { Log } from "../../src/client/index.ts";
 import { codecs } from "../../src/index.ts";
 import { alsoOnOpen, createTestCluster } from "../support/also-on-open.ts";
 
@@ -90,7 +90,7 @@ describe("The handle of a topic", () => {
   });
 
   const first = (loop: AsyncIterable<unknown>) => loop[Symbol.asyncIterator]().next();
-  const READS: readonly ((log: BalsaLog) => Promise<unknown>)[] = [
+  const READS: readonly ((log: Log) => Promise<unknown>)[] = [
     (log) => log.read(0),
     (log) => log.read("end", 1, { backward: true }),
     (log) => first(log.tail({ to: "end" })),
@@ -129,7 +129,7 @@ describe("The handle of a topic", () => {
     const { client, cluster, viewOf } = await started(1);
     await viewOf("people").put("k", "v");
     const handles = READS.map(() => client.log("people"));
-    for (const [at, read] of READS.entries()) await read(handles[at] as BalsaLog);
+    for (const [at, read] of READS.entries()) await read(handles[at] as Log);
     const following = first(client.log("people").tail({ from: 1 })).catch(
       (error: unknown) => error,
     );
@@ -140,7 +140,7 @@ describe("The handle of a topic", () => {
 
     expect(await following).toMatchObject(REFUSAL);
     for (const [at, read] of READS.entries()) {
-      await expect(read(handles[at] as BalsaLog), read.toString()).rejects.toMatchObject(REFUSAL);
+      await expect(read(handles[at] as Log), read.toString()).rejects.toMatchObject(REFUSAL);
     }
   });
 

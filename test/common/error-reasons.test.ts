@@ -8,11 +8,11 @@ import { fromStatus, toStatus } from "../../src/wire/status.ts";
 
 describe("the reason of an error", () => {
   it("survives when the error is wrapped or gets the name of its log", () => {
-    const error = withReason("nodeTooOld", new LogError("INVALID_ARGUMENT", "any words"));
+    const error = withReason("deletedLogId", new LogError("INVALID_ARGUMENT", "any words"));
     expect(reasonOf(new LogError("UNAVAILABLE", "other words", { cause: error }))).toBe(
-      "nodeTooOld",
+      "deletedLogId",
     );
-    expect(reasonOf(errorAbout("orders", error))).toBe("nodeTooOld");
+    expect(reasonOf(errorAbout("orders", error))).toBe("deletedLogId");
   });
 
   it("is undefined for other errors, also for one that is its own cause", () => {
@@ -25,7 +25,6 @@ describe("the reason of an error", () => {
   it("is read from the status of a failed call", () => {
     const reasonIn = (code: number, details: string) =>
       reasonOf(fromStatus({ code, details }, false));
-    expect(reasonIn(status.UNIMPLEMENTED, "/balsa.log.v1.NamedLog/Read")).toBe("nodeTooOld");
     expect(reasonIn(status.UNAVAILABLE, "a:1: no TLS connection: it does not use TLS")).toBe(
       "noTls",
     );

@@ -2,7 +2,7 @@
 import { readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
-import { CLUSTER_VERSION } from "../../src/common/cluster-version.ts";
+import { OLDEST_RUNNING_VERSION } from "../../src/common/cluster-version.ts";
 import * as present from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { BilledOrders } from "../support/billed-orders.ts";
@@ -128,7 +128,7 @@ async function hasMembers(nodes: ProcessCluster, members: readonly StoredMember[
   for (const { peerAddress } of members) expect(String(stdout)).toContain(peerAddress);
 }
 
-/** Checks that the cluster has `expected`, both at once and at the newest cluster version. */
+/** Checks that the cluster has `expected`, and that its leaders have raised every log. */
 async function opensWhole(nodes: ProcessCluster, release: Release, expected: Contents) {
   await using client = await connectTo(nodes);
   const names = Object.keys(expected);
@@ -136,11 +136,9 @@ async function opensWhole(nodes: ProcessCluster, release: Release, expected: Con
   expect(Object.keys(found).toSorted()).toEqual(names.toSorted());
   expect(found).toMatchObject(expected);
 
-  await client.admin.upgrade();
-  await eventually("every log on every node has the newest cluster version", async () =>
-    (await versionsOf(nodes, names)).every((version) => version === CLUSTER_VERSION),
+  await eventually("every log on every node is raised", async () =>
+    (await versionsOf(nodes, names)).every((version) => version >= OLDEST_RUNNING_VERSION),
   );
-  expect(await contentsOf(client, present, release)).toMatchObject(expected);
   if (nodes.nodes.length === 1) return;
 
   await balsaAt(nodes, "wait", "--for", "caught-up");

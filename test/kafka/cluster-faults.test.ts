@@ -1,8 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
-import { SINCE_VERSION } from "../../src/common/cluster-version.ts";
 import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
 import type { LogApi } from "../../src/runtime/node-api.ts";
-import { PeerValidation } from "../../src/runtime/peers/peer-validation.ts";
 import { GroupMember } from "./group-member.ts";
 import { KafkaCluster } from "./kafka-cluster.ts";
 
@@ -56,13 +54,6 @@ describe("the coordinator of Kafka groups", () => {
     expect(await cluster.result(member.join())).toBe("NONE");
     expect(stores).toHaveBeenCalled();
     expect(await cluster.result(member.heartbeat())).toBe("NONE");
-  });
-
-  it("lets a member join when the cluster version is applied, but not stored yet", async () => {
-    using _ = vi.spyOn(PeerValidation.prototype, "reachedVersion").mockResolvedValue();
-    const cluster = await singleNode();
-    expect((await cluster.leadingLog()).status().clusterVersion).toBeLessThan(SINCE_VERSION.kafka);
-    expect(await cluster.result(new GroupMember(cluster.connect("n1")).join())).toBe("NONE");
   });
 });
 

@@ -13,8 +13,6 @@ import {
 import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "../../src/kafka/protocol/space.ts";
 import { CREATE_TOPICS } from "../../src/kafka/protocol/topics.ts";
 import { ALL_RIGHTS } from "../../src/runtime/config/rights.ts";
-import type { LogApi } from "../../src/runtime/node-api.ts";
-import type { LogNode } from "../../src/runtime/node.ts";
 import type { Replica } from "../../src/runtime/replica/replica.ts";
 import { changeTopicSettings } from "../../src/service/settings.ts";
 import { batchOf, KafkaCluster, produce } from "./kafka-cluster.ts";
@@ -341,35 +339,5 @@ describe("DescribeLogDirs", () => {
     });
     const refused = await adminOf(cluster, leader, "t", ["append:*"]).logDirs();
     expect(refused).toEqual({ error: "CLUSTER_AUTHORIZATION_FAILED", directories: [] });
-  });
-});
-
-describe("a change of a topic that an upgrade has not reached", () => {
-  it("waits if the cluster is upgraded, and is refused if not", async () => {
-    const { admin, cluster, logAt, other } = await started();
-    const versionOf = (name: string) =>
-      vi.spyOn((logAt(other, name) as LogApi).replica(), "clusterVersion");
-    const version = versionOf("t").mockReturnValue(8);
-    cluster.simulation.time.plan(500, () => version.mockRestore());
-    expect(await admin.alter("retention.ms=7200000")).toBe("NONE");
-    for (const name of ["t", "default"]) versionOf(name).mockReturnValue(8);
-    const { defaultLog } = cluster.host(other).node as LogNode;
-    const status = { ...defaultLog.status(), clusterVersion: 8 };
-    vi.spyOn(defaultLog, "status").mockReturnValue(status);
-    expect(await admin.alter("retention.ms=60000")).toMatch(/^POLICY_VIOLATION.*balsa upgrade/);
-  });
-
-  it("is not passed on to a leader that may not know the setting", async () => {
-    const { admin, cluster } = await started();
-    const { defaultLog, nodeId } = (await cluster.follower()).node as LogNode;
-    const [old, fresh] = [adminOf(cluster, nodeId), adminOf(cluster, nodeId, "new")];
-    expect(await admin.alter("segment.records=7")).toBe("NONE");
-
-    vi.spyOn(defaultLog.replica(), "clusterVersion").mockReturnValue(12);
-    vi.spyOn(defaultLog, "status").mockReturnValue({ ...defaultLog.status(), clusterVersion: 12 });
-
-    expect(await old.alter("segment.records=5")).toMatch(/^INVALID_CONFIG.*balsa upgrade/);
-    expect(await fresh.create("compaction.window.ms=1000")).toBe("INVALID_CONFIG");
-    expect(await fresh.create("retention.ms=60000")).toBe("NONE");
   });
 });

@@ -1,9 +1,9 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { LEAVE_GROUP } from "../../src/kafka/protocol/groups.ts";
 import { readerControls } from "../../src/runtime/offline/offline-entries.ts";
 import { leaveFree } from "../../src/sim/faults/disk-faults.ts";
 import { lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
-import { decodeStateImage, encodeStateImage, LogState } from "../../src/statemachine/log-state.ts";
+import { decodeStateImage, encodeStateImage } from "../../src/statemachine/log-state.ts";
 import { GroupMember } from "./group-member.ts";
 import { KafkaCluster } from "./kafka-cluster.ts";
 
@@ -167,19 +167,6 @@ describe("the members of a Kafka group", () => {
     await cluster.until("the disks are low", () => core.lacksSpaceFor({ bytes: 0 }));
     expect(await run(member().join())).toBe("NONE");
     expect(state.cursors.generations.size).toBe(stored);
-  });
-
-  it("are stored from the upgrade on, like metadata", async () => {
-    const { member, replica, run } = await started();
-    const { state } = await replica();
-    using version = vi.spyOn(LogState.prototype, "clusterVersion", "get").mockReturnValue(8);
-    const one = member("a");
-    await run(one.join());
-    await run(one.commit({ default: 1 }, undefined, "note"));
-    expect([state.cursors.generations.size, await run(one.offsets())]).toEqual([0, { default: 1 }]);
-    version.mockRestore();
-    await run(one.commit({ default: 1 }));
-    expect(state.cursors.generations.size).toBe(1);
   });
 });
 

@@ -1,11 +1,11 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { importRecords } from "../../src/client/producer/import.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
-import { type BalsaClient, type BalsaLog, codecs } from "../../src/index.ts";
+import { type Client, type Log, codecs } from "../../src/index.ts";
 import { type RealCluster, startCluster } from "../../src/testing/index.ts";
 
 let cluster: RealCluster;
-let client: BalsaClient;
+let client: Client;
 let logs = 0;
 
 beforeAll(async () => {
@@ -16,7 +16,7 @@ beforeAll(async () => {
 afterAll(() => cluster.close());
 
 /** Appends an input, whose letters are its records, under one name. Returns whether it passed. */
-type Way = (log: BalsaLog, input: string, sequence?: number) => Promise<boolean>;
+type Way = (log: Log, input: string, sequence?: number) => Promise<boolean>;
 
 const overHttp: Way = async ({ name }, input) => {
   const url = `http://${cluster.addresses("n1").http}/logs/${name}/records?producer=p`;
@@ -39,7 +39,7 @@ function importing(mayRead: boolean): Way {
 
 const newLog = () => client.logs.create(`log-${logs++}`);
 
-async function contentOf(log: BalsaLog): Promise<string> {
+async function contentOf(log: Log): Promise<string> {
   return (await log.read(0, 100, { codec: codecs.text })).map(({ value }) => value).join("");
 }
 

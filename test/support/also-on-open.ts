@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeEach, expect, it, onTestFinished } from "vitest";
 import { open, type OpenOptions } from "../../src/embedding/open.ts";
-import { type Appendable, type BalsaClient, type Client, codecs } from "../../src/index.ts";
+import { type Appendable, type Client, codecs } from "../../src/index.ts";
 import { createTestCluster as simulate } from "../../src/testing/index.ts";
 import { isSampled } from "./sample.ts";
 import { eventually, LONG_RETRY } from "./until.ts";
@@ -28,7 +28,7 @@ export function temporaryFolder(): string {
 }
 
 /** Opens a new directory until the end of the test. */
-export async function openForTest(options: OpenOptions = {}): Promise<BalsaClient> {
+export async function openForTest(options: OpenOptions = {}): Promise<Client> {
   const client = await open(temporaryFolder(), { retry: LONG_RETRY, ...options });
   onTestFinished(() => client.close());
   return client;

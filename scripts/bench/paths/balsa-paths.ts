@@ -1,4 +1,4 @@
-import { type BalsaClient, type Client, connect } from "balsa";
+import { type Client, connect } from "balsa";
 import { balsaJobLog } from "../jobs/balsa-jobs.ts";
 import { textOf } from "../numbered-records.ts";
 import type { KeyedLog, NumberedLog, OpenPathClient, Role } from "./path-client.ts";
@@ -13,7 +13,7 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
   const { leader } = await client.admin.status();
   if (leader === null) throw new Error("Balsa has no leader yet");
   const leaderAt = Number(leader.slice(1)) - 1;
-  const connectTo = (role: Role): Promise<BalsaClient> =>
+  const connectTo = (role: Role): Promise<Client> =>
     connect(addresses[(leaderAt + (role === "leader" ? 0 : 1)) % addresses.length] ?? "");
   const producer = client.producer();
   const appendInputs = async (records: number): Promise<void> => {
@@ -52,7 +52,7 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
 
 async function numberedLog(
   client: Client,
-  connectTo: (role: Role) => Promise<BalsaClient>,
+  connectTo: (role: Role) => Promise<Client>,
 ): Promise<NumberedLog> {
   // A view needs this policy. The reads by offset get it too, so that all read the same log.
   await client.admin.changeSettings({ cleanupPolicy: "compact" });

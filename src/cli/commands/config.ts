@@ -1,12 +1,11 @@
 import type { LogSettings } from "../../client/index.ts";
-import { LogError } from "../../common/errors.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
 import { settingText } from "../../runtime/config/quantity.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import { confirmDeletions } from "../settings/confirm-deletions.ts";
-import { notesOn, withImpliedLimits, withSmallerSegments } from "../settings/deleting-settings.ts";
+import { notesOn, withImpliedLimits } from "../settings/deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output/output.ts";
 import {
@@ -117,18 +116,7 @@ export const set = defineCommand({
       const wanted = withImpliedLimits(current, given);
       if (!args.yes) await confirmDeletions(client, log, wanted);
 
-      const change = async (sent: Partial<LogSettings>) => ({
-        before: current,
-        after: await log.admin.changeSettings(sent),
-        changes: sent,
-      });
-      return change(wanted).catch((thrown: unknown) => {
-        const smaller = withSmallerSegments(current, wanted);
-        if (smaller === undefined || LogError.from(thrown).code !== "INVALID_ARGUMENT") {
-          throw thrown;
-        }
-        return change(smaller);
-      });
+      return { before: current, after: await log.admin.changeSettings(wanted), changes: wanted };
     });
 
     const names = [...SETTING_NAMES.values()].filter((name) => name in changes);

@@ -3,7 +3,6 @@ import { open } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 import { makeDurable } from "../../common/system-durable-file.ts";
-import { reasonOf } from "../../common/error-reasons.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef, sequenceOf } from "../../common/log-id.ts";
 import { isError } from "../../common/realms.ts";
 import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
@@ -215,15 +214,10 @@ async function addLog(
 
 /**
  * Returns the queues without their names, which an encrypted log keeps secret. The metrics have the
- * other names, with the same ids. A node of an earlier release has no queues.
+ * other names, with the same ids.
  */
 async function withoutNames(answer: Promise<QueuesResponse>): Promise<readonly object[]> {
-  try {
-    return (await answer).queues.map((queue) => ({ ...queue, name: undefined }));
-  } catch (thrown) {
-    if (reasonOf(thrown) === "nodeTooOld") return [];
-    throw thrown;
-  }
+  return (await answer).queues.map((queue) => ({ ...queue, name: undefined }));
 }
 
 /**

@@ -2,7 +2,6 @@ import { sleep } from "../../common/scope.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
 import { shortFailure } from "../../common/connection-failures.ts";
 import { elapsedText } from "../../common/event-text.ts";
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { parseDurationMs } from "../../runtime/config/quantity.ts";
@@ -100,8 +99,7 @@ async function askStatusOfLog(
  * than one.
  */
 async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<string> {
-  const mayHaveLogs = nodes.some(({ clusterVersion }) => clusterVersion >= SINCE_VERSION.logs);
-  if (chosenLog(args) !== undefined || !mayHaveLogs) return "";
+  if (chosenLog(args) !== undefined) return "";
   const found = await askLogs(args, "local").catch(() => undefined);
   if (found === undefined) return "";
   const more = found.logs.length + found.hidden - 1;

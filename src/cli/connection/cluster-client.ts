@@ -1,4 +1,4 @@
-import type { BalsaClient } from "../../client/index.ts";
+import type { Client } from "../../client/index.ts";
 import type { UsageWarnings } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
 import { joinNames } from "../../common/event-text.ts";
@@ -63,7 +63,7 @@ export async function clientWarnings(): Promise<UsageWarnings> {
 /** Runs `use` with a client, once at least one node of the cluster accepts connections. */
 export async function withClient<T>(
   args: ClusterArguments,
-  use: (client: BalsaClient) => Promise<T>,
+  use: (client: Client) => Promise<T>,
   usedLog: () => LogId | undefined = () => undefined,
 ): Promise<T> {
   const endpoints = await resolveEndpoints(args.endpoints);

@@ -1,5 +1,4 @@
-import type { BalsaClient, BalsaLog, Client, LogInfo } from "../../client/index.ts";
-import { reasonOf } from "../../common/error-reasons.ts";
+import type { Client, Log, LogInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type LogRef } from "../../common/log-id.ts";
 import { namesOnePartition, withStoredNames } from "../../common/partition-name.ts";
@@ -36,12 +35,12 @@ type ConnectArguments = Pick<ClusterArguments, "connection" | "endpoints" | "tim
 /** Works like {@link withClient}, and also passes the log that the command line names. */
 export function withLog<T>(
   args: LogCommandArguments,
-  use: (log: BalsaLog, client: Client) => Promise<T>,
+  use: (log: Log, client: Client) => Promise<T>,
 ): Promise<T> {
   const { logIds } = args.connection;
   const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
-  let log: BalsaLog | undefined;
-  const useLog = async (client: BalsaClient): Promise<T> => {
+  let log: Log | undefined;
+  const useLog = async (client: Client): Promise<T> => {
     log = client.log(givenLog(args) ?? name, { id: logIds.get(name) });
     const result = await use(log, client);
     if (log.id !== undefined) logIds.set(name, log.id);
@@ -80,15 +79,7 @@ export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
 /** @throws LogError LOG_NOT_FOUND only if a majority confirms that the log does not exist */
 export async function askLog(args: ConnectArguments, name: string): Promise<ResolveLogResponse> {
   const { logService } = await import("../../wire/protos.ts");
-  const ask = (wanted?: CatalogueConsistency) =>
-    askCatalogue(args, logService().ResolveLog, { name }, wanted);
-  const { answer } = await ask().catch((thrown: unknown) => {
-    // A node of an earlier release reports any log that it does not know as missing, even if it is
-    // behind.
-    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return ask("linearizable");
-    throw thrown;
-  });
-  return answer;
+  return (await askCatalogue(args, logService().ResolveLog, { name })).answer;
 }
 
 /** Returns the credentials for direct calls about the log that the command line names. */
@@ -106,16 +97,7 @@ export async function askLogs(
   consistency?: CatalogueConsistency,
 ): Promise<ListLogsResponse> {
   const { logService } = await import("../../wire/protos.ts");
-  try {
-    const method = logService().ListLogs;
-    const { answer, isLocal } = await askCatalogue(args, method, { brief: false }, consistency);
-    // A node of an earlier release does not mark a local answer as unconfirmed.
-    const marked = answer.logs.map((log) => ({ ...log, unconfirmed: true }));
-    return isLocal ? { ...answer, logs: marked } : answer;
-  } catch (thrown) {
-    if (!isOfOldNode(thrown)) throw thrown;
-    return { logs: [{ ...DEFAULT_LOG, status: null, bytes: 0 }], hidden: 0 };
-  }
+  return (await askCatalogue(args, logService().ListLogs, { brief: false }, consistency)).answer;
 }
 
 /**
@@ -200,20 +182,14 @@ function isAnswer(thrown: unknown): boolean {
   return code === "LOG_NOT_FOUND" || code === "INVALID_ARGUMENT" || code === "PERMISSION_DENIED";
 }
 
-function isOfOldNode(thrown: unknown): boolean {
-  return reasonOf(thrown) === "nodeTooOld";
-}
-
 /**
  * Returns the first answer, or throws the first error that every node would give. If there is
- * neither, it prefers the error of a node that is up. A node that is too old for named logs counts
- * only if no other answers, because it may not be a member of the cluster.
+ * neither, it prefers the error of a node that is up.
  */
 async function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<Response> {
-  const isFinal = (thrown: unknown) => isAnswer(thrown) && !isOfOldNode(thrown);
   const outcomes = await outcomesUntil(
     calls,
-    (one) => one.status === "fulfilled" || isFinal(one.reason),
+    (one) => one.status === "fulfilled" || isAnswer(one.reason),
   );
 
   const errors: LogError[] = [];
@@ -223,9 +199,6 @@ async function firstOf<Response>(calls: readonly Promise<Response>[]): Promise<R
   }
 
   throw LogError.from(
-    errors.find(isFinal) ??
-      errors.findLast(isOfOldNode) ??
-      errors.findLast(({ code }) => code === "NO_QUORUM") ??
-      errors.at(-1),
+    errors.find(isAnswer) ?? errors.findLast(({ code }) => code === "NO_QUORUM") ?? errors.at(-1),
   );
 }

@@ -1,4 +1,3 @@
-import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { joinNames } from "../../common/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
@@ -103,9 +102,7 @@ export async function askAllReaders(
     const failed = (thrown: unknown): undefined => {
       const { code, message } = LogError.from(thrown);
       const isExpected = code === "PERMISSION_DENIED" || code === "LOG_NOT_FOUND";
-      if (!isExpected && reasonOf(thrown) !== "nodeTooOld") {
-        failure ??= `the log ${log.name} does not list them: ${message}`;
-      }
+      if (!isExpected) failure ??= `the log ${log.name} does not list them: ${message}`;
     };
 
     const [names, queues] = await Promise.all([

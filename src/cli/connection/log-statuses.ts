@@ -1,4 +1,3 @@
-import { reasonOf } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
@@ -49,7 +48,7 @@ export async function askLogsOnNodes(
         return answer.logs.filter(({ id }) => id !== DEFAULT_LOG.id);
       } catch (thrown) {
         const { message } = LogError.from(thrown);
-        if (reasonOf(thrown) !== "nodeTooOld") failure = `${nodeId} does not list them: ${message}`;
+        failure = `${nodeId} does not list them: ${message}`;
         return [];
       }
     }),

@@ -64,9 +64,7 @@ function fixOf(page: MetricsPage): string {
 
 /** Returns the sizes of the logs, the largest first. */
 function sizesIn(page: MetricsPage): readonly MetricSample[] {
-  // A node of an older release lacks `balsa_log_disk_bytes`. The fallback metric is less exact,
-  // because it includes segments in the remote store and ignores compression.
-  const sizes = page.get("balsa_log_disk_bytes") ?? page.get("balsa_log_size_bytes") ?? [];
+  const sizes = page.get("balsa_log_disk_bytes") ?? [];
   return sizes.toSorted((one, other) => other.value - one.value);
 }
 

@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
-import type { DiagnosticsResponse, WireMember } from "../../wire/messages/admin-messages.ts";
+import type { WireMember } from "../../wire/messages/admin-messages.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf } from "../connection/cluster-client.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
@@ -190,18 +190,12 @@ async function askMetrics(
     const method = adminService().Diagnostics;
     const request = { metricPrefixes: CHECKED_METRICS };
     const page = await callNode(clientAddress, method, request, timeoutMs, access).then(
-      (answer) => parseMetrics(answer.metrics + accessHashOf(answer)),
+      (answer) => parseMetrics(answer.metrics),
       (thrown: unknown) => LogError.from(thrown),
     );
     return [nodeId, page] as const;
   });
   return new Map(await Promise.all(pages));
-}
-
-/** A node of an earlier version has no hashes, but its settings show that it has no access file. */
-function accessHashOf({ configuration, metrics }: DiagnosticsResponse): string {
-  const hasFile = configuration.some(({ key, value }) => key === "access.file" && value !== "");
-  return hasFile || metrics.includes("balsa_file_hash") ? "" : 'balsa_file_hash{file="access"} 0\n';
 }
 
 async function askLeader(

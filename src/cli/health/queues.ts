@@ -115,21 +115,13 @@ function fullWindow({ details, error, name, valueOf, who }: Facts): Finding | un
  * that were deliberately scheduled for later.
  */
 function windowAdvice(name: string | undefined, details: QueueDetails): readonly string[] {
-  const { delayed, jobs, parked, window } = details;
+  const { jobs, parked, window } = details;
   const queue = nameInCommand(name);
-  // A leader of an earlier release omits `delayed`. Such a leader can neither raise the queue's
-  // limit of unfinished jobs (`window`) nor run delayed jobs early.
-  const isOld = delayed === undefined;
-  const wider = isOld
-    ? "the window can grow once the cluster is upgraded"
-    : largerWindowAdvice(name, window);
+  const wider = largerWindowAdvice(name, window);
 
   const steps = [wider ?? "the window cannot grow, so spread the jobs over several logs"];
   if (parked > 0) steps.push(`\`balsa queue retry ${queue} --parked\` runs the parked jobs again`);
-  if (
-    !isOld &&
-    jobs.some(({ attempt, dueTimestamp }) => attempt > 0 && dueTimestamp !== undefined)
-  ) {
+  if (jobs.some(({ attempt, dueTimestamp }) => attempt > 0 && dueTimestamp !== undefined)) {
     steps.push(
       `once their cause is gone, \`balsa queue retry ${queue} --failed\` runs the failed jobs now`,
     );

@@ -107,16 +107,8 @@ export function hasNothingToRun(queue: QueueDetails, nowMs: number, retryMs: num
   const open = queue.waiting + queue.parked;
   if (lag > open && open < window && !overBudget) return false;
 
-  // `waitsFor` names the earlier job that blocks a job, but a node of an older release omits it. A
-  // job then counts as blocked if an earlier job with the same key is parked (waits for an
-  // operator).
-  const isOldNode = queue.delayed === undefined;
-  const parkedKeys = new Set<string>();
-  return jobs.every(({ attempt, dueTimestamp = 0, key, state, waitsFor }) => {
-    const text = isOldNode && key ? Buffer.from(key).toString("latin1") : undefined;
-    if (state === "parked" && text !== undefined) parkedKeys.add(text);
+  return jobs.every(({ attempt, dueTimestamp = 0, state, waitsFor }) => {
     if (state === "parked" || waitsFor !== undefined) return true;
-    if (attempt === 0 && text !== undefined && parkedKeys.has(text)) return true;
     return dueTimestamp > nowMs + SOON_MS + (attempt === 0 ? 0 : retryMs);
   });
 }

@@ -1,4 +1,4 @@
-import type { BalsaLog, LogRecord, TailOptions } from "../../client/index.ts";
+import type { Log, LogRecord, TailOptions } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
@@ -29,7 +29,7 @@ interface Beginning {
 
 /** Yields the wanted records as they arrive. */
 export async function* tailedRecords(
-  log: BalsaLog,
+  log: Log,
   start: ReadFrom | "default",
   until: ReadUntil | undefined,
   selection: Selection,
@@ -47,7 +47,7 @@ export async function* tailedRecords(
 }
 
 async function* batchesOf(
-  log: BalsaLog,
+  log: Log,
   start: ReadFrom | "default",
   until: ReadUntil | undefined,
   { exitAtEnd, fromNode, key, keyPrefix, onTrimmed }: Selection,
@@ -80,7 +80,7 @@ async function* batchesOf(
  * again, because retention could delete them first.
  */
 async function newest(
-  log: BalsaLog,
+  log: Log,
   count: number,
   to: number | "end",
   consistency: Consistency,
@@ -108,11 +108,7 @@ function despiteCorruption(thrown: unknown): Beginning {
 }
 
 /** Returns `to`, or the present end of the log if that comes first. */
-async function presentEnd(
-  log: BalsaLog,
-  to: To | undefined,
-  consistency: Consistency,
-): Promise<number> {
+async function presentEnd(log: Log, to: To | undefined, consistency: Consistency): Promise<number> {
   // This tail yields no record. It only looks up the offset of the log's end, or of the time `to`.
   const empty = log.tail({ from: typeof to === "object" ? to : "end", to: 0, consistency });
   await empty[Symbol.asyncIterator]().next();
@@ -124,7 +120,7 @@ export function reportSkipped(offsets: number): void {
 }
 
 /** Explains why nothing is printed when the log ends before the wanted offset. */
-async function reportIfBeyond(log: BalsaLog, offset: number): Promise<void> {
+async function reportIfBeyond(log: Log, offset: number): Promise<void> {
   try {
     const { highWatermark } = await log.offsets();
     if (offset > highWatermark) {

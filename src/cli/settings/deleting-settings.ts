@@ -3,7 +3,7 @@ import { keyHistoryWarning } from "../../common/log-hints.ts";
 import type { DeletingSetting, SettingName } from "../../common/log-settings.ts";
 import { formatDuration } from "../../runtime/config/quantity.ts";
 import { effectNotes } from "../../runtime/config/setting-effects.ts";
-import { compacts, deletes, MIN_FITTED_SEGMENT_BYTES } from "../../statemachine/settings.ts";
+import { compacts, deletes } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
@@ -127,18 +127,4 @@ export function withImpliedLimits(
     ...(ms < (current.localRetentionMs ?? 0) && { localRetentionMs: ms }),
     ...wanted,
   };
-}
-
-/**
- * Returns `wanted`, with `segment.bytes` lowered to the wanted `retention.bytes`, because a cluster
- * of an older release (cluster version below 10) refuses a larger segment size. Returns undefined
- * if the change would not help, or if `wanted` sets `segment.bytes` itself.
- */
-export function withSmallerSegments(
-  current: LogSettings,
-  wanted: Partial<LogSettings>,
-): Partial<LogSettings> | undefined {
-  const bytes = wanted.retentionBytes ?? Number.POSITIVE_INFINITY;
-  const helps = bytes < current.segmentBytes && bytes >= MIN_FITTED_SEGMENT_BYTES;
-  return helps && !("segmentBytes" in wanted) ? { ...wanted, segmentBytes: bytes } : undefined;
 }

@@ -265,18 +265,6 @@ export async function requireAnswer(
     );
   }
 
-  // A supervisor (the process that runs the nodes) of an older release lacks `isolate` and `heal`.
-  // It would also ignore `log`, and so act on the leader of the wrong log.
-  const isNew = request.log !== undefined || request.verb === "isolate" || request.verb === "heal";
-  if (isNew && file?.proxies === undefined && (await findSupervisor(procfile)).kind === "running") {
-    throw new Failure(
-      EXIT.invalidValue,
-      "INVALID_ARGUMENT",
-      "the supervisor runs an earlier release, which lacks --log, isolate and heal",
-      "run `balsa cluster down`, and then `balsa cluster up --faults`",
-    );
-  }
-
   const answer = file && (await askSupervisor(file, request, requester));
   if (answer !== undefined) return answer;
 

@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
 import type { WireMember } from "../../wire/messages/admin-messages.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
@@ -19,7 +18,6 @@ export async function whyMembersChange(
   try {
     const leader = leaderOf(await connection.askStatus(endpoints, timeoutMs));
     if (leader === undefined) return "no node leads";
-    if (leader.clusterVersion < SINCE_VERSION.members) return undefined;
     const [method, access] = [adminService().Members, await connection.access()];
     const { members } = await callNode(leader.clientAddress, method, {}, timeoutMs, access);
     return members.map(changeOf).find((change) => change !== undefined);

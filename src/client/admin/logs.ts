@@ -1,21 +1,14 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_LOGS } from "../../common/limits.ts";
 import { deletedLog } from "../../common/log-errors.ts";
-import { logAsLastWord } from "../../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { withExactNames } from "../../common/partition-name.ts";
 import { randomHex } from "../../common/ports.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
-import type { CreateLogResponse } from "../../wire/messages/admin-messages.ts";
-import {
-  featuresOf,
-  type LogSettings,
-  type SettingFeature,
-  shortKey,
-} from "../../common/log-settings.ts";
-import { settingIgnored, toWireChanges } from "./settings.ts";
+import type { LogSettings } from "../../common/log-settings.ts";
+import { toWireChanges } from "./settings.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
-import type { BalsaLog, Log } from "../log.ts";
+import type { Log } from "../log.ts";
 
 export interface LogOptions {
   /** The `id` of an earlier handle. Calls fail with `LOG_NOT_FOUND` if the name has another id. */
@@ -84,22 +77,10 @@ export interface Logs {
   delete(name: string, options?: LogOptions & CallOptions): Promise<void>;
 }
 
-/** The logs of a cluster as Balsa returns them. Later releases may add members to this type. */
-export interface BalsaLogs extends Logs {
-  create(
-    name: string,
-    settings?: Partial<LogSettings>,
-    options?: CreateLogOptions,
-  ): Promise<BalsaLog>;
-}
-
 const TOKEN_BYTES = 8;
 
 /** @param cluster the context of the default log, whose leader creates and deletes logs */
-export function createLogs(
-  cluster: ClientContext,
-  handleOf: (log: ClientContext) => BalsaLog,
-): BalsaLogs {
+export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext) => Log): Logs {
   const list = async (options?: CallOptions): Promise<readonly LogInfo[]> => {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: false } as const;
     return (await callCluster(cluster, "read", "ListLogs", request, options)).logs.map(logInfo);
@@ -122,10 +103,6 @@ export function createLogs(
       try {
         const created = await callCluster(cluster, "change", "CreateLog", request, options);
         log.binding.resolved(created.id, created.partitions);
-        if (partitions > 1 && created.partitions === undefined) {
-          throw partitionsIgnored(name, partitions);
-        }
-        checkSettingsKnown(name, settings, created);
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
         if (code !== "LOG_EXISTS") throw thrown;
@@ -178,16 +155,6 @@ export function idIn(options: LogOptions | undefined): string | undefined {
   });
 }
 
-function partitionsIgnored(name: string, partitions: number): LogError {
-  const message = `the leader is too old for partitions: it has created the log ${name} with one`;
-  return new LogError("INVALID_ARGUMENT", message, {
-    outcome: "unknown",
-    hint:
-      "run this version on every node, then `balsa upgrade`, which cannot be undone, " +
-      `and then \`balsa log extend --partitions ${partitions} ${logAsLastWord(name)}\``,
-  });
-}
-
 function checkedPartitions(partitions: number): number {
   if (Number.isInteger(partitions) && partitions >= 1 && partitions < MAX_LOGS) return partitions;
   throw new LogError("INVALID_ARGUMENT", `a log cannot have ${String(partitions)} partitions`, {
@@ -219,29 +186,4 @@ export function logInfo({ bytes, id, name, notOpen, status, unconfirmed }: WireL
     ...(unconfirmed === true && { unconfirmed }),
     ...(notOpen === true && { notOpen }),
   };
-}
-
-/** @throws LogError if the leader's version is too old to know one of the new log's settings */
-function checkSettingsKnown(
-  name: string,
-  settings: Partial<LogSettings>,
-  created: CreateLogResponse,
-): void {
-  // A leader that sends no list has a field for each feature.
-  const isKnown: Partial<Record<SettingFeature, boolean | undefined>> = {
-    // Remote storage is older than named logs.
-    remoteStorage: true,
-    keyIndex: created.knowsKeyIndex,
-    keepUnprocessed: created.knowsKeepUnprocessed,
-    purges: created.knowsMaxCompactionLag,
-    createTime: created.knowsTopicSettings,
-    topicSettings: created.knowsTopicSettings,
-    keepLastRecord: created.knowsKeepLastRecord,
-  };
-
-  for (const [feature, { key }] of featuresOf(settings)) {
-    if (created.knownSettings.includes(shortKey(key)) || isKnown[feature] === true) continue;
-    const missing = feature === "keyIndex" ? "an index" : "that setting";
-    throw settingIgnored(shortKey(key), `it has created the log ${name} without ${missing}`);
-  }
 }

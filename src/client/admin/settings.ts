@@ -3,13 +3,7 @@ import { noOwnSettings } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { nearest } from "../../common/nearest.ts";
 import { exactName, namesOnePartition } from "../../common/partition-name.ts";
-import {
-  featuresOf,
-  type Setting,
-  SETTINGS,
-  shortKey,
-  type LogSettings,
-} from "../../common/log-settings.ts";
+import { type Setting, SETTINGS, type LogSettings } from "../../common/log-settings.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
 import { checkIsGiven, shownOption } from "../producer/append-arguments.ts";
@@ -133,44 +127,9 @@ export async function changeSettings(
   }
 
   const request = toWireChanges(changes);
-  if (request.changes?.retentionKeepUnprocessed) await keepUnprocessed(context, options);
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
   if (settings === null) throw new LogError("UNAVAILABLE", "the node answered without settings");
-
-  const answered: Readonly<Record<string, unknown>> = { ...settings };
-  for (const [, setting] of featuresOf(changes)) {
-    if (answered[setting.name] === undefined) {
-      throw settingIgnored(shortKey(setting.key), "it has changed only the other settings");
-    }
-  }
   return fromWireSettings(settings);
-}
-
-/**
- * Turns `retention.keep.unprocessed` on in a separate request, before any other change. A leader of
- * an older release ignores that setting, and this function then throws. In a combined request, such
- * a leader could apply a lower retention limit, and delete unprocessed records before the client
- * notices.
- */
-async function keepUnprocessed(context: ClientContext, options?: CallOptions): Promise<void> {
-  const request = toWireChanges({ retentionKeepUnprocessed: true });
-  const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
-  if (settings?.retentionKeepUnprocessed === undefined) {
-    throw settingIgnored("retention.keep.unprocessed", "no setting has changed");
-  }
-}
-
-/**
- * Returns the error for the case that a leader of an older release has ignored the setting `key`,
- * but has carried out the rest of the request.
- */
-export function settingIgnored(key: string, done: string): LogError {
-  return new LogError("INVALID_ARGUMENT", `the leader is too old for ${key}: ${done}`, {
-    outcome: "unknown",
-    hint:
-      "run this version on every node, then `balsa upgrade`, which cannot be undone, " +
-      `and then set ${key}`,
-  });
 }
 
 function invalid(message: string, hint?: string): LogError {

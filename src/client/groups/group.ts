@@ -33,7 +33,6 @@ import {
   type ActivePeriod,
   unsettled,
 } from "./active-period.ts";
-import type { AlsoAccepted } from "../also-accepted.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
 import type { Names } from "../usage-warnings.ts";
 import {
@@ -140,11 +139,8 @@ export interface GroupConsumer<V = Uint8Array>
    * commit}, and the records are then delivered again, to this or another member. They are also
    * delivered again after a timeout or an abort, unless the loop's body repeats the append.
    */
-  append<W = V | string | Uint8Array, Input = never>(
-    inputs: readonly (
-      | AppendInput<NoInfer<W>>
-      | AlsoAccepted<Input, NoInfer<W> & (string | Uint8Array)>
-    )[],
+  append<W = V | string | Uint8Array>(
+    inputs: readonly (AppendInput<NoInfer<W>> | (NoInfer<W> & (string | Uint8Array)))[],
     options: GroupAppendOptions<W>,
   ): Promise<AppendAck[]>;
   /** Sets the position of the group; the loop continues there. */

@@ -2,7 +2,6 @@
 import { LogError } from "../../common/errors.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import type { FoundAppend } from "../../wire/messages/log-messages.ts";
-import { iterateFrames } from "../../wire/records/frame-records.ts";
 
 interface Search {
   readonly producerId: number;
@@ -23,45 +22,12 @@ export async function* committedAppends(
   signal: AbortSignal,
 ): AsyncGenerator<FoundAppend, void, void> {
   const { producerId, from, barrier } = search;
-  try {
-    for (let fromOffset = from; fromOffset < barrier; ) {
-      const found = await channel.unary("FindAppends", { producerId, fromOffset }, signal);
-      if (found.compactedTo > from) throw compacted(from, found.compactedTo);
-      yield* found.appends;
-      fromOffset = found.nextOffset;
-    }
-  } catch (thrown) {
-    // An older node lacks FindAppends and answers INVALID_ARGUMENT, so the client searches by
-    // itself.
-    if (LogError.from(thrown).code !== "INVALID_ARGUMENT") throw thrown;
-    yield* searchInTail(channel, search, signal);
+  for (let fromOffset = from; fromOffset < barrier; ) {
+    const found = await channel.unary("FindAppends", { producerId, fromOffset }, signal);
+    if (found.compactedTo > from) throw compacted(from, found.compactedTo);
+    yield* found.appends;
+    fromOffset = found.nextOffset;
   }
-}
-
-/** Finds the producer's appends by downloading all records from `from` up to `barrier`. */
-async function* searchInTail(
-  channel: Channel,
-  { producerId, from, barrier }: Search,
-  signal: AbortSignal,
-): AsyncGenerator<FoundAppend, void, void> {
-  const request = {
-    fromOffset: from,
-    consistency: "CONSISTENCY_LINEARIZABLE",
-    rawFrames: true,
-    maxBytes: 0,
-  } as const;
-
-  for await (const { frames, compactedTo } of channel.serverStream("Tail", request, signal)) {
-    if (compactedTo > from) throw compacted(from, compactedTo);
-    for (const { header } of iterateFrames(frames)) {
-      const { producer, baseOffset: offset, recordCount, term, index } = header;
-      if (offset >= barrier) return;
-      if (producer?.id === producerId) yield { sequence: producer.sequence, offset, term, index };
-      if (offset + recordCount >= barrier) return;
-    }
-  }
-
-  throw new LogError("UNAVAILABLE", "the node ended the stream before the barrier");
 }
 
 /**

@@ -4,7 +4,7 @@ import { Scope, sleep, within } from "../../common/scope.ts";
 import { otherInput } from "../../wire/records/same-input.ts";
 import type { AppendAck } from "./append-buffer.ts";
 import type { DelayOptions } from "./delays.ts";
-import type { BalsaLog, Log } from "../log.ts";
+import type { Log } from "../log.ts";
 import { LogProducer, type Producer } from "./producer.ts";
 import type { AppendInput } from "../record.ts";
 import { isOutage } from "../connection/retries.ts";
@@ -85,7 +85,7 @@ const INTERRUPT_GRACE_MS = 2_000;
 const REOPEN_MS = 100;
 
 /** Without `read`, an import cannot compare what it skips. */
-type ImportLog = Pick<Log, "producer"> & Partial<Pick<BalsaLog, "read">>;
+type ImportLog = Pick<Log, "producer"> & Partial<Pick<Log, "read">>;
 
 /**
  * Appends the batches in order, many at a time. Whatever fails, the written records are a prefix of

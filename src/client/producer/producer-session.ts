@@ -245,11 +245,9 @@ export class ProducerSession {
       this.#term = opened.term;
       this.#lastFailure = undefined;
 
-      this.#sender.pipelinesConditions = this.#mayPipelineConditions && opened.pipelinesConditions;
+      this.#sender.pipelinesConditions = this.#mayPipelineConditions;
       if (this.#mayPipelineConditions) this.#buffer.rejectOvertaken();
-      if (this.#mayPipelineConditions && !opened.pipelinesConditions) {
-        await this.#resendInSteps(stream, scope.signal);
-      } else this.#resend(stream, this.#unwritten());
+      this.#resend(stream, this.#unwritten());
 
       this.#sender.stream = stream;
       this.#sender.schedule();
@@ -388,23 +386,6 @@ export class ProducerSession {
     for (const batch of batches) {
       markWritten(batch, true);
       stream.send([batch]);
-    }
-  }
-
-  /**
-   * Resends to a leader of an earlier release, which must answer each condition before it gets the
-   * next batch. The previous leader may have left many conditions unanswered.
-   */
-  async #resendInSteps(stream: AppendStream, signal: AbortSignal): Promise<void> {
-    for (;;) {
-      const batches = this.#unwritten();
-      const step = batches.slice(0, batches.findIndex(({ expect }) => expect !== undefined) + 1);
-      if (step.length === 0) return this.#resend(stream, batches);
-      signal.throwIfAborted();
-      using scope = new Scope().follow(signal);
-      this.#resend(stream, step);
-      const left = batches.length - step.length;
-      await this.#buffer.when(() => this.#buffer.sentBatches <= left, scope.signal);
     }
   }
 

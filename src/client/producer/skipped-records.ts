@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import type { OpenNameResponse } from "../../wire/messages/log-messages.ts";
 import { checksumOf, OTHER_RECORDS } from "../../wire/records/same-input.ts";
 import { isOutage } from "../connection/retries.ts";
-import type { BalsaLog } from "../log.ts";
+import type { Log } from "../log.ts";
 import type { AppendInput, LogRecord } from "../record.ts";
 import type { LogProducer } from "./producer.ts";
 
@@ -13,7 +13,7 @@ const PAGE_RECORDS = 1000;
  * last batch. Any other record is read, which the caller may lack the right to do.
  */
 export class SkippedRecords {
-  readonly #log: Partial<Pick<BalsaLog, "read">>;
+  readonly #log: Partial<Pick<Log, "read">>;
   readonly #producer: Pick<LogProducer<unknown>, "differsFromLastBatch">;
   readonly #opened: OpenNameResponse;
   readonly #signal: AbortSignal;
@@ -23,7 +23,7 @@ export class SkippedRecords {
   #batches = 0;
 
   constructor(
-    log: Partial<Pick<BalsaLog, "read">>,
+    log: Partial<Pick<Log, "read">>,
     producer: Pick<LogProducer<unknown>, "differsFromLastBatch">,
     opened: OpenNameResponse,
     signal: AbortSignal,

@@ -1,5 +1,4 @@
 // This file has the calls with which an operator looks at the queues of a log and changes them.
-import { reasonOf } from "../../common/error-reasons.ts";
 import { invalid, LogError } from "../../common/errors.ts";
 import {
   MAX_OPEN_JOBS,
@@ -19,7 +18,6 @@ import {
   type QueueRate,
 } from "../../wire/answers/queue-info.ts";
 import type { Channel } from "../../wire/call-network.ts";
-import { earlierNode } from "../../wire/log-routing.ts";
 import type {
   ChangeQueueRequest,
   QueuesRequest,
@@ -229,7 +227,7 @@ export function createQueueAdmin(
 }
 
 async function describe(
-  { binding, clock }: ClientContext,
+  { binding }: ClientContext,
   ask: Ask,
   name: string,
   options: DescribeQueueOptions,
@@ -242,10 +240,7 @@ async function describe(
   const request = { queue: checkedName(name), jobsFrom: from, maxJobs, jobsFilter: filter };
   const answer = await ask(request, options);
   const [found] = answer.queues;
-  if (found !== undefined) {
-    const details = queueDetailsOf(found, answer);
-    return isFromOldNode(details) ? pageOf(details, options, clock.wallMs()) : details;
-  }
+  if (found !== undefined) return queueDetailsOf(found, answer);
 
   if (answer.unconfirmed === true) {
     throw errorAbout(binding.name, notKnown(`whether there is a queue ${JSON.stringify(name)}`));
@@ -253,30 +248,6 @@ async function describe(
 
   const others = (await ask({}, options)).queues.flatMap((other) => other.name ?? []);
   throw errorAbout(binding.name, unknownQueue(name, nearest(name, others)));
-}
-
-function isFromOldNode({ delayed }: QueueInfo): boolean {
-  return delayed === undefined;
-}
-
-/**
- * Filters and pages the jobs in the client, because a node of an older release always sends all
- * unfinished jobs that the queue has read.
- */
-function pageOf(
-  queue: QueueDetails,
-  { filter, from = 0, maxJobs = MAX_OPEN_JOBS }: DescribeQueueOptions,
-  nowMs: number,
-): QueueDetails {
-  const passes = (job: OpenJob): boolean => {
-    if (filter === "delayed") return isDelayed(job, nowMs);
-    if (filter === "failed") return job.lastError !== undefined;
-    return filter === undefined || job.state === filter;
-  };
-
-  const jobs = queue.jobs.filter((job) => job.offset >= from && passes(job));
-  const next = jobs[maxJobs];
-  return { ...queue, jobs: jobs.slice(0, maxJobs), ...(next && { moreJobsFrom: next.offset }) };
 }
 
 function isDelayed({ dueTimestamp = 0 }: OpenJob, nowMs: number): boolean {
@@ -303,19 +274,7 @@ async function retry(
     job.state === "parked" || isDelayed(job, context.clock.wallMs());
   const isApplied = (): Promise<boolean> => areChanged(describeQueue, request, waits, options);
 
-  try {
-    return (await unlessAlreadyApplied(change, isApplied))?.count ?? new Set(offsets).size;
-  } catch (thrown) {
-    // A leader of an older release ignores `delayed` and `failed`, and answers INVALID_ARGUMENT
-    // because the request seems to select no job. That case gets a clearer error.
-    if (!(which.delayed || which.failed) || LogError.from(thrown).code !== "INVALID_ARGUMENT") {
-      throw thrown;
-    }
-
-    const found = await describeQueue(queue, { ...options, maxJobs: 1 }).catch(() => undefined);
-    if (found === undefined || !isFromOldNode(found)) throw thrown;
-    throw errorAbout(context.binding.name, earlierNode("retries only parked jobs"));
-  }
+  return (await unlessAlreadyApplied(change, isApplied))?.count ?? new Set(offsets).size;
 }
 
 /**
@@ -364,7 +323,7 @@ async function askForQueues(
       (thrown: unknown) => {
         const error = LogError.from(thrown);
         const isOver = isFinal(error) || error.code === "ABORTED" || context.closing.aborted;
-        if (isOver && reasonOf(error) !== "nodeTooOld") throw error;
+        if (isOver) throw error;
         return undefined;
       },
     );

@@ -5,7 +5,6 @@ import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope } from "../../common/scope.ts";
 import type {
   JobId,
-  JobOutcome,
   JoinQueue,
   QueueJoined,
   WorkResponse,
@@ -66,9 +65,6 @@ export class Worker<V> {
    */
   #cancelAbandoned: Cancel | undefined;
   #joined = { queueId: 0, workerId: 0 };
-  #hasOldLeader = false;
-  /** An older leader ignores some features. These are the ones that the worker has warned about. */
-  readonly #ignoredFeatures = new Set<string>();
   /** Why the last stream ended, unless the worker has joined again since. */
   #lastFailure: LogError | undefined;
 
@@ -256,29 +252,13 @@ export class Worker<V> {
     if (closed.length + taken.length + jobs.length > 0) this.#limitLastWait();
   }
 
-  #accepted({ knowsVerdicts = false, queueId, workerId }: QueueJoined): void {
+  #accepted({ queueId, workerId }: QueueJoined): void {
     this.#joined = { queueId, workerId };
     this.#retries.accepted();
     this.#lastFailure = undefined;
     this.#outage?.end();
     this.#outage = undefined;
     if (!this.#isStopping) this.#retries.setTimeLimit(this.#maxOutageMs);
-    this.#hasOldLeader = !knowsVerdicts;
-    if (this.#settings.retryJitterPercent) this.#warnIfLeaderIgnores("adds no jitter to delays");
-    for (const { outcome } of this.#held.values()) if (outcome) this.#checkVerdict(outcome);
-  }
-
-  #checkVerdict({ giveUp, retryAfterMs }: JobOutcome): void {
-    if (giveUp === true) this.#warnIfLeaderIgnores("counts GiveUp as an ordinary failure");
-    if (retryAfterMs !== undefined) {
-      this.#warnIfLeaderIgnores("counts RetryLater as an ordinary failure");
-    }
-  }
-
-  #warnIfLeaderIgnores(effect: string): void {
-    if (!this.#hasOldLeader || this.#ignoredFeatures.has(effect)) return;
-    this.#ignoredFeatures.add(effect);
-    this.#runner.notify(`has a leader of an earlier release, which ${effect}; upgrade all nodes`);
   }
 
   /** Forgets a job. One that is closed before it has run counts as taken. */
@@ -325,7 +305,6 @@ export class Worker<V> {
     const outcome = await this.#runner.run(job);
     if (job.isTaken) return;
     job.outcome = outcome;
-    this.#checkVerdict(outcome);
     this.#running.delete(job);
     if (this.#stream?.isJoined === true) this.#stream.report(outcome);
     this.#limitLastWait();

@@ -48,17 +48,18 @@ export interface ReadOptions<V = Uint8Array> {
 
 export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions {
   /**
-   * Where the tail begins. Default `start`. If it is a time in the future, the tail waits for the
+   * Where the tail begins. Default `start`. A number is an offset.
+   * If it is a time in the future, the tail waits for the
    * first record at or after that time. `{ last: n }` begins with the newest n records that
    * match the options `key` and `keyPrefix`, and come before the option `to`.
    */
-  readonly from?: From | { readonly lastOfKey: number } | undefined;
+  readonly from?: number | From | { readonly lastOfKey: number } | undefined;
   /**
    * The tail ends before this offset. `end` means the high watermark when the tail starts, as
    * confirmed by a majority. With `timestamp`, the tail ends before the first record of that time
    * or later, or when the time has come. If omitted, the tail follows the log until it is stopped.
    */
-  readonly to?: number | "end" | { readonly timestamp: number | Date } | undefined;
+  readonly to?: number | AtOffset | "end" | { readonly timestamp: number | Date } | undefined;
   /**
    * With `linearizable` (the default), the tail sees everything that was acknowledged before it
    * began, whichever node serves it. With `local`, it sees what its node has.
@@ -80,17 +81,14 @@ export interface TailOptions<V = Uint8Array> extends ReadOptions<V>, CallOptions
   readonly timeoutMs?: number | undefined;
 }
 
-export interface AtOffset {
+interface AtOffset {
   readonly offset: number;
 }
 
-/** The options of `tail`, in which both ends take an offset in both forms. */
-export interface WideTailOptions<V, Start = number, End = AtOffset>
-  extends Omit<TailOptions<V>, "from" | "to"> {
-  /** Where the tail begins, as in {@link TailOptions.from}. A number is an offset. */
-  readonly from?: TailOptions["from"] | Start;
-  /** Where the tail ends, as in {@link TailOptions.to}. */
-  readonly to?: TailOptions["to"] | End;
+/** The options of a tail after {@link withPlainPositions}. */
+export interface PlainTailOptions<V = Uint8Array> extends TailOptions<V> {
+  readonly from?: Exclude<TailOptions["from"], number>;
+  readonly to?: Exclude<TailOptions["to"], AtOffset>;
 }
 
 export interface BatchesOptions {
@@ -118,7 +116,7 @@ export const READ_OPTIONS: Names<ReadOptions> = {
   onSkipped: true,
 };
 
-export const TAIL_OPTIONS: Names<TailOptions> = {
+export const TAIL_OPTIONS: Names<PlainTailOptions> = {
   from: onlyOneOf({ ...FROM_NAMES, lastOfKey: true }),
   to: "opaque",
   ...READ_OPTIONS,
@@ -144,7 +142,7 @@ export function checkBatchesOptions({ mistakes }: ClientContext, options: Batche
 }
 
 /** Turns a number in `from` into `{ offset }`, and an `{ offset }` in `to` into a number. */
-export function withPlainPositions<V>(options: WideTailOptions<V>): TailOptions<V> {
+export function withPlainPositions<V>(options: TailOptions<V>): PlainTailOptions<V> {
   const { from, to } = options;
   for (const [name, place] of Object.entries({ from, to })) {
     if (!looksLikeMilliseconds(place)) continue;
@@ -155,7 +153,7 @@ export function withPlainPositions<V>(options: WideTailOptions<V>): TailOptions<
   }
 
   const isOffsetObject = typeof to === "object" && to !== null && "offset" in to;
-  if (typeof from !== "number" && !isOffsetObject) return options as TailOptions<V>;
+  if (typeof from !== "number" && !isOffsetObject) return options as PlainTailOptions<V>;
 
   if (typeof from === "number") count("from", from);
   return {
@@ -177,7 +175,7 @@ function offsetInTo(to: AtOffset): number {
 const TIME_HINT = "give a Date, or whole milliseconds since 1970";
 
 /** @throws LogError INVALID_ARGUMENT naming the option */
-export function checkTailOptions<V>(options: TailOptions<V>): void {
+export function checkTailOptions<V>(options: PlainTailOptions<V>): void {
   const { from, key, to = "end", maxBytes = 1 } = options;
   checkTo(to);
   if (!(maxBytes >= 1 && maxBytes <= MAX_BATCH_BYTES)) {

@@ -33,7 +33,7 @@ import {
   keyFilter,
   lastRecordsIn,
   refuseHole,
-  type TailOptions,
+  type PlainTailOptions,
   timeOf,
 } from "./read-options.ts";
 import type { ReadSlot } from "./read-window.ts";
@@ -42,7 +42,7 @@ import { Retries } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 
 /** The public options of a tail, plus those that only the client library itself uses. */
-export interface InnerTailOptions<V> extends TailOptions<V> {
+export interface InnerTailOptions<V> extends PlainTailOptions<V> {
   /** Called when the loop has asked for the next record, and there is none before `position`. */
   readonly onPassed?: ((position: number) => void) | undefined;
   /**

@@ -28,7 +28,7 @@ import {
   type From,
   READ_OPTIONS,
   refuseMissingKey,
-  type TailOptions,
+  type PlainTailOptions,
   timeOf,
 } from "./read-options.ts";
 
@@ -52,12 +52,12 @@ export interface ChangeOptions extends CallOptions, ConditionOptions, DelayOptio
 /** The options that a scan passes on to its tail. */
 type PassedOn = "key" | "onUndecodable" | "consistency" | "session" | "maxBytes" | "onSkipped";
 
-export interface ScanOptions extends CallOptions, Pick<TailOptions, PassedOn> {
+export interface ScanOptions extends CallOptions, Pick<PlainTailOptions, PassedOn> {
   /** Selects the keys that begin with this prefix. The default is the view's prefix. */
   readonly prefix?: string | undefined;
 }
 
-export interface WatchOptions extends ScanOptions, Pick<TailOptions, "to" | "onTrimmed"> {
+export interface WatchOptions extends ScanOptions, Pick<PlainTailOptions, "to" | "onTrimmed"> {
   /**
    * The offset or the time of the first change to yield. By default, `watch` begins at the offset
    * `view.position`, which is where the last call of `entries` ended.

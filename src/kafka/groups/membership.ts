@@ -1,9 +1,7 @@
 // This file handles the calls with which a consumer finds the coordinator and stays in its group.
 import { hostOf } from "../../common/address.ts";
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { partitionOf } from "../../common/partition-name.ts";
 import { NO_BROKER } from "../brokers.ts";
-import { knownClusterVersion } from "../cluster-version.ts";
 import type { Handler, KafkaCall, KafkaContext } from "../context.ts";
 import { type KafkaCode, KafkaError } from "../errors.ts";
 import type { RequestOf, ResponseOf } from "../protocol/api.ts";
@@ -92,10 +90,6 @@ export const joinGroup: Handler<typeof JOIN_GROUP> = async (context, request, ca
   try {
     const topics = await knownTopics(context);
     const coordinator = coordinatorOf(context, group, call);
-    if (knownClusterVersion(context.node) < SINCE_VERSION.kafka) {
-      throw new KafkaError("UNSUPPORTED_VERSION", "groups need `balsa upgrade`, which is final");
-    }
-
     const known = checkedMember(coordinator, request, topics, call);
     const profile = profileOf(request, known, topics, call);
     // Any member may become the leader, and then assigns the topics of all.

@@ -79,12 +79,6 @@ export const PROBLEM_KINDS = {
       "delete keys, or a compacted log that nobody needs, or put new keys into a log with " +
       "key.index: above the limit, this node refuses reads and conditions by key in this log",
   },
-  lagIgnored: {
-    severity: "warning",
-    fix:
-      "run `balsa upgrade`, which cannot be undone, and then set max.compaction.lag.ms for the " +
-      "default log, which deletes replaced values; or stop configuring it",
-  },
   linkSlow: {
     severity: "warning",
     fix: "see what fills this node's network link: for now it leaves the leadership to the others",
@@ -127,13 +121,6 @@ export const PROBLEM_KINDS = {
     fix:
       "let a queue or a group process these records, or delete the one that nobody needs: " +
       "the log grows meanwhile (`balsa segments retention` says who holds each segment)",
-  },
-  settingIgnored: {
-    severity: "warning",
-    fix:
-      "run `balsa upgrade`, which cannot be undone, and then " +
-      "`balsa config set retention.keep.unprocessed=true --log default` together with the " +
-      "limits, which delete processed records; or stop configuring them",
   },
   settingsBlocked: {
     severity: "warning",

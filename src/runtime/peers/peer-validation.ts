@@ -169,7 +169,7 @@ export class PeerValidation {
         `(${peer.clusterId}, not ${cluster.clusterId})`
       );
     }
-    return versionRefusal(peer, this.clusterVersion);
+    return versionRefusal(peer, this.clusterVersion, this.#context.oldestVersion);
   }
 
   /** Records a refusal, and returns whether it differs from the last refusal of this peer. */

@@ -413,7 +413,7 @@ export class Replica implements ReplicaApi {
 
     this.features.keyCheck.follow();
     this.#version.follow(state.clusterVersion);
-    this.rest.followVersion(state.clusterVersion, core);
+    this.rest.allow(core);
     this.committedMembers.follow();
   }
 

@@ -6,7 +6,7 @@ import { areSameSettings, type LogSettings, settingsProblem } from "../../statem
 import type { ProposalQueue } from "./appends/proposals.ts";
 import { ownEntry } from "./appends/proposed-entries.ts";
 import { settingsRefusal } from "./features/state-machine/embedded-state.ts";
-import { requireFeaturesOf, settingsInForce } from "./cluster-versions.ts";
+import { settingsInForce } from "./cluster-versions.ts";
 import type { SiblingLog } from "./features/holds/consumers.ts";
 import { remoteStorageProblem } from "./features/remote-storage/remote-tier.ts";
 import type { SettingsApi } from "./replica-api.ts";
@@ -52,11 +52,11 @@ export class Settings implements SettingsApi {
 
   /** Appends the entry for a change that the caller has checked against this node's features. */
   propose(changes: Partial<LogSettings>): Promise<LogSettings> {
-    const { leader, state } = this.#context;
+    const { leader } = this.#context;
     if (!this.#proposals.open) return Promise.reject(leader.refusal());
 
     const settings = { ...(this.#changing ?? settingsInForce(this.#context)), ...changes };
-    const problem = settingsProblem(settings, state.clusterVersion);
+    const problem = settingsProblem(settings);
     if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
 
     const changed = deferred<LogSettings>();
@@ -74,10 +74,9 @@ export class Settings implements SettingsApi {
 
   check(changes: Partial<LogSettings>): void {
     this.#checkFeatures(changes);
-    const { clusterVersion } = this.#context.state;
     const problem =
       remoteStorageProblem(this.#context, changes) ??
-      settingsProblem({ ...settingsInForce(this.#context), ...changes }, clusterVersion);
+      settingsProblem({ ...settingsInForce(this.#context), ...changes });
     if (problem !== undefined) throw new LogError("INVALID_ARGUMENT", problem);
   }
 
@@ -116,7 +115,6 @@ export class Settings implements SettingsApi {
   #checkFeatures(changes: Partial<LogSettings>): void {
     const refusal = this.#context.embedded && settingsRefusal(changes);
     if (refusal !== undefined) throw refusal;
-    requireFeaturesOf(this.#context, changes);
   }
 
   async #copy(): Promise<void> {

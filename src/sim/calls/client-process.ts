@@ -1,5 +1,5 @@
 import type { CallOptions, ClientPorts } from "../../client/connection/calls.ts";
-import { type BalsaClient, type ClientSettings, openClient } from "../../client/log-client.ts";
+import { type Client, type ClientSettings, openClient } from "../../client/log-client.ts";
 import type { Clock, Random } from "../../common/ports.ts";
 import { sleep } from "../../common/scope.ts";
 import type { CallNetwork } from "../../wire/call-network.ts";
@@ -26,7 +26,7 @@ export class ClientProcess {
   readonly link: CallerLink = { bytesPerMs: Infinity, isCut: () => false };
   /** The time for which the program blocks on each record that it handles. */
   recordWorkMs = 0;
-  readonly #clients: BalsaClient[] = [];
+  readonly #clients: Client[] = [];
   readonly #simulation: SimulatedCluster;
   readonly #random: Random;
 
@@ -56,7 +56,7 @@ export class ClientProcess {
   async connect(
     { endpoints, mistakes, ...settings }: SimClientOptions = {},
     call?: CallOptions,
-  ): Promise<BalsaClient> {
+  ): Promise<Client> {
     const { hosts } = this.#simulation;
     const { scheduler } = this.process;
     const ports: ClientPorts = {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type ClientOptions, connect, IDENTITY } from "../../client/client.ts";
-import { type BalsaClient, CLIENT_SETTINGS } from "../../client/log-client.ts";
+import { type Client, CLIENT_SETTINGS } from "../../client/log-client.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
 import { rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
@@ -12,14 +12,14 @@ const CLOSE_MS = 1000;
 
 /** The clients that a test has got from `cluster.connect()`. */
 export class TestClients {
-  readonly #clients: BalsaClient[] = [];
+  readonly #clients: Client[] = [];
 
   /** Tries to connect until a node answers, or until `checkOpen` throws. */
   async connect(
     { endpoints, tls }: Pick<ClientOptions, "endpoints" | "tls">,
     settings: Omit<ClientOptions, "endpoints">,
     checkOpen: () => void,
-  ): Promise<BalsaClient> {
+  ): Promise<Client> {
     refuseOtherLog(settings);
     rejectUnknownOptions("cluster.connect()", settings, { ...CLIENT_SETTINGS, ...IDENTITY });
 

@@ -2,7 +2,7 @@ import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../chaos/process-cluster.ts";
 import { type ClientOptions, connect } from "../../client/client.ts";
-import type { BalsaClient } from "../../client/log-client.ts";
+import type { Client } from "../../client/log-client.ts";
 import { rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid, LogError } from "../../common/errors.ts";
 import type { MomentName } from "../../common/moments.ts";
@@ -169,7 +169,7 @@ export class RealCluster implements Cluster {
     return this.#lastOutputs.get(node) ?? this.#own.output(node);
   }
 
-  async connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<BalsaClient> {
+  async connect(settings: Omit<ClientOptions, "endpoints"> = {}): Promise<Client> {
     const target = { endpoints: this.endpoints, tls: this.#own.tls };
     const client = await this.#clients.connect(target, settings, () => this.#checkOpen());
     return withFailuresNoted(client, this.#recorder);

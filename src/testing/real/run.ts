@@ -3,14 +3,14 @@ import { driverNowMs } from "../../chaos/cluster.ts";
 import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../chaos/moment-log.ts";
 import { NodeTrace } from "../../chaos/node-trace.ts";
 import type { ProcessCluster } from "../../chaos/process-cluster.ts";
-import type { BalsaClient } from "../../client/log-client.ts";
+import type { Client } from "../../client/log-client.ts";
 import { runEventOf } from "../../common/scene/test-recording.ts";
 import { watchRequests } from "./http-requests.ts";
 import { withTime } from "../observed-client.ts";
 import { TestRecorder } from "../recorder.ts";
 
 /** Wraps a client, so that its failed calls are added to the test's timeline (`recorder`). */
-export function withFailuresNoted(client: BalsaClient, recorder: TestRecorder): BalsaClient {
+export function withFailuresNoted(client: Client, recorder: TestRecorder): Client {
   const wait = <T>(what: string, call: Promise<T>): Promise<T> => {
     // A promise that is read from a property, and not returned by a call, is left as it is. The
     // test may never await it, and the promise from `catch` would then be an unhandled rejection.

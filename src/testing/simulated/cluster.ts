@@ -13,8 +13,7 @@ import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
 import type { Cancel, Random } from "../../common/ports.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
-import { type BalsaClient, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
-import type { AlsoAccepted } from "../../client/also-accepted.ts";
+import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { type AppendInput, codecs, type LogRecord } from "../../client/record.ts";
 import { ClientProcess } from "../../sim/calls/client-process.ts";
@@ -153,7 +152,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   /** The nodes that have not started since their disk was empty. */
   readonly #empty: Set<SimHost>;
   /** The client that `append` uses. `#producers` has its producer for each log. */
-  #client: BalsaClient | undefined;
+  #client: Client | undefined;
   readonly #producers = new Map<string, Producer>();
   #stopFaults: Cancel | undefined;
   /** Undefined unless the test has asked for random faults. */
@@ -233,7 +232,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     return this.#random.next();
   }
 
-  async connect(settings?: ClientSettings): Promise<BalsaClient> {
+  async connect(settings?: ClientSettings): Promise<Client> {
     this.#limitTime();
     refuseOtherLog(settings);
     usageWarnings.checkOptions("cluster.connect()", settings, CLIENT_SETTINGS);
@@ -319,8 +318,8 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   }
 
   /** Appends a record once, whatever happens to the leader. Rejects as a producer does. */
-  async append<Input = never>(
-    input: AppendInput | AlsoAccepted<Input, string | Uint8Array>,
+  async append(
+    input: AppendInput | string | Uint8Array,
     options?: TestLogOptions & ConditionOptions,
   ): Promise<AppendAck> {
     const { log, ...call } = withLog(options);
@@ -603,7 +602,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     // A name lets the leader recognize duplicates even after the log is trimmed or compacted.
     const options = { name: "test-cluster", maxInFlight: 1 };
     const producer =
-      this.#producers.get(log) ?? (this.#client as BalsaClient).log(given).producer(options);
+      this.#producers.get(log) ?? (this.#client as Client).log(given).producer(options);
     this.#producers.set(log, producer);
     return producer;
   }
@@ -660,7 +659,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
   }
 
   /** Runs `use` with a client that has only this node as its endpoint and does not retry. */
-  async #at<T>({ nodeId }: SimHost, use: (client: BalsaClient) => Promise<T>): Promise<T> {
+  async #at<T>({ nodeId }: SimHost, use: (client: Client) => Promise<T>): Promise<T> {
     const caller = new ClientProcess(this.#simulation, this.#simulation.fork(), this.#own.process);
     await using client = await caller.connect({ endpoints: [nodeId], retry: false }, ONE_ATTEMPT);
     return await use(client);
@@ -679,7 +678,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
 }
 
 async function readAll(
-  client: BalsaClient,
+  client: Client,
   { from, consistency, key, keyPrefix, log = DEFAULT_LOG_NAME }: TestReadOptions,
 ): Promise<LogRecord<string>[]> {
   const start = from === undefined ? "start" : { offset: from };

@@ -1,7 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { deferred } from "../../common/promises.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
-import type { BalsaClient } from "../../client/log-client.ts";
+import type { Client } from "../../client/log-client.ts";
 import { ClientProcess, type SimClientOptions } from "../../sim/calls/client-process.ts";
 import type { Simulation } from "../../sim/cluster/simulation.ts";
 import { withTime } from "../observed-client.ts";
@@ -13,7 +13,7 @@ import { never, type ProgramPlace, ProgramProcess } from "./program-process.ts";
 import type { TestTime } from "./time.ts";
 
 /** The code of a program. It is called at each start, with a new client. */
-export type ProgramCode<Result> = (client: BalsaClient) => Result | Promise<Result>;
+export type ProgramCode<Result> = (client: Client) => Result | Promise<Result>;
 
 /** A user's program that runs in a simulated process. */
 export interface TestProgram<Result = unknown> {
@@ -34,7 +34,7 @@ const CONNECT_AGAIN_MS = 20;
 export async function connectWhenUp(
   process: ClientProcess,
   options?: SimClientOptions,
-): Promise<BalsaClient> {
+): Promise<Client> {
   for (;;) {
     try {
       return await process.connect({ ...options, mistakes: usageWarnings });

@@ -303,9 +303,7 @@ export interface SegmentsResponse {
   readonly segments: readonly WireSegmentOutlook[];
   /** Missing unless the request has asked for it, and from nodes of release 0.4.0 or earlier. */
   readonly stateKeys?: WireStateKeys | null | undefined;
-  /**
-   * True in the answer to a dry run. A node of release 0.11.0 or earlier lists all segments instead.
-   */
+  /** True in the answer to a dry run, so that a caller can be sure that the node has done one. */
   readonly isDryRun?: boolean | undefined;
 }
 
@@ -462,25 +460,6 @@ export interface CreateLogResponse {
    * older node leaves this empty, and sets only the fields below.
    */
   readonly knownSettings: readonly string[];
-  /** An older node leaves this unset. It has ignored the setting key_index. */
-  readonly knowsKeyIndex?: boolean | undefined;
-  /**
-   * An older node leaves this unset, which means that the node has ignored the setting
-   * retention_keep_unprocessed.
-   */
-  readonly knowsKeepUnprocessed?: boolean | undefined;
-  /**
-   * An older node leaves this unset, which shows that it has ignored the setting
-   * max_compaction_lag_ms.
-   */
-  readonly knowsMaxCompactionLag?: boolean | undefined;
-  /** An older node leaves this unset, and ignores message_timestamp_type and max_message_bytes. */
-  readonly knowsTopicSettings?: boolean | undefined;
-  /**
-   * An older node leaves this unset, which shows that it has ignored the setting
-   * compaction_keep_last_record.
-   */
-  readonly knowsKeepLastRecord?: boolean | undefined;
 }
 
 export interface AddPartitionsRequest {

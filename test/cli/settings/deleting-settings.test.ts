@@ -3,7 +3,6 @@ import {
   deletionsBy,
   retentionNote,
   withImpliedLimits,
-  withSmallerSegments,
 } from "../../../src/cli/settings/deleting-settings.ts";
 import { assignment } from "../../../src/cli/settings/settings-text.ts";
 import type { LogSettings } from "../../../src/client/index.ts";
@@ -77,14 +76,5 @@ describe("a change of settings", () => {
   ])("goes from '%s' to '%s' and also sets '%s'", (before, given, implied) => {
     const all = withImpliedLimits(settings(before), changes(given));
     expect(all).toEqual(changes(`${given} ${implied}`));
-  });
-
-  it.each([
-    ["retention.bytes=2MiB", 2 << 20],
-    ["retention.bytes=2MiB segment.bytes=4MiB", undefined],
-    ["retention.bytes=5000", undefined],
-  ])("sets '%s', and offers an older cluster segments of %s bytes", (given, bytes) => {
-    const smaller = withSmallerSegments(settings("segment.bytes=8MiB"), changes(given));
-    expect(smaller?.segmentBytes).toBe(bytes);
   });
 });

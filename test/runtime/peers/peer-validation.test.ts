@@ -143,7 +143,7 @@ function peer(changes: Partial<ReturnType<PeerValidation["ours"]>> = {}) {
     diskId: "disk-n2",
     clusterId: "c0ffee",
     incarnation: 5,
-    supportedVersion: 2,
+    supportedVersion: 13,
     ...changes,
   };
 }
@@ -157,9 +157,16 @@ describe("peer validation", () => {
     ["itself", peer({ nodeId: "n1" }), /two nodes call themselves n1/],
     ["another cluster's node", peer({ clusterId: "bad" }), /belongs to another cluster \(bad/],
     ["a node that has met nobody yet", peer({ clusterId: undefined }), /has not joined/],
-    ["an older program", peer({ supportedVersion: undefined }), /start a newer Balsa there/],
+    ["the first release", peer({ supportedVersion: undefined }), /upgrades by a full stop/],
+    ["release 0.8.0", peer({ supportedVersion: 12 }), /before 0.9.0.* a full stop/],
   ])("refuses %s, and gives the reason", (_who, identity, reason) => {
     expect(new Node("n1").validation.refusal(identity)).toMatch(reason);
+  });
+
+  it("refuses a program that does not know the version of the log", async () => {
+    const { validation } = new Node("n1");
+    await validation.reachedVersion(14);
+    expect(validation.refusal(peer())).toMatch(/has reached 14: start a newer Balsa there/);
   });
 
   it("reports a refusal once and not at every retry", () => {

@@ -1,4 +1,4 @@
-import type { BalsaClient, BalsaLog } from "../../../src/client/index.ts";
+import type { Client, Log } from "../../../src/client/index.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../../src/common/log-id.ts";
 import { exactName } from "../../../src/common/partition-name.ts";
@@ -21,12 +21,12 @@ export abstract class Operator {
     this.random = seededRandom(seed);
   }
 
-  abstract get client(): BalsaClient;
+  abstract get client(): Client;
   abstract get nowMs(): number;
   abstract get wallMs(): number;
   abstract sleep(ms: number): Promise<void>;
 
-  handle({ name }: Pick<ToldLog, "name">): BalsaLog {
+  handle({ name }: Pick<ToldLog, "name">): Log {
     return name === DEFAULT_LOG_NAME ? this.client : this.client.log(exactName(name));
   }
 

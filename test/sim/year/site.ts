@@ -1,4 +1,4 @@
-import type { BalsaClient } from "../../../src/client/index.ts";
+import type { Client } from "../../../src/client/index.ts";
 import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { ClientProcess } from "../../../src/sim/calls/client-process.ts";
@@ -53,7 +53,7 @@ export class Site extends Operator {
   hasFaults = true;
   /** What differs from the year's small clusters. It applies to the next new cluster. */
   options: Partial<Simulation["options"]> = {};
-  #connection: { readonly program: ClientProcess; readonly client: BalsaClient } | undefined;
+  #connection: { readonly program: ClientProcess; readonly client: Client } | undefined;
 
   constructor(seed: number) {
     super(seed);
@@ -65,12 +65,12 @@ export class Site extends Operator {
     return this.cluster.simulation;
   }
 
-  get connection(): { readonly program: ClientProcess; readonly client: BalsaClient } {
+  get connection(): { readonly program: ClientProcess; readonly client: Client } {
     if (this.#connection === undefined) throw new Error("the operator has not connected yet");
     return this.#connection;
   }
 
-  get client(): BalsaClient {
+  get client(): Client {
     return this.connection.client;
   }
 

@@ -1,12 +1,10 @@
 import { crc32 } from "node:zlib";
 import { assert } from "../../../common/assert.ts";
-import { SINCE_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
-import { MAX_EARLY_LOGS, MAX_LOGS } from "../../../common/limits.ts";
+import { MAX_LOGS } from "../../../common/limits.ts";
 import {
   checkTopicName,
   DEFAULT_LOG_NAME,
-  isEarlyLogName,
   isLogId,
   type LogId,
   type NamedLog,
@@ -28,11 +26,6 @@ import type {
   Extension,
   KnownDeletions,
 } from "../../node-api.ts";
-import {
-  configuredSettings,
-  requireFeature,
-  requireFeaturesOf,
-} from "../../replica/cluster-versions.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { deletedLog } from "../../../common/log-errors.ts";
 import { logAsLastWord } from "../../../common/log-hints.ts";
@@ -82,8 +75,7 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   defaultSettings(): LogSettings {
-    const { clusterVersion } = this.#defaultLog.replica().state;
-    return configuredSettings(this.#defaultLog.context.options.settings, clusterVersion);
+    return this.#defaultLog.context.options.settings;
   }
 
   check(name: string, changes: Partial<LogSettings>, options: Creation = {}): Promise<LogSettings> {
@@ -109,7 +101,6 @@ export class CatalogueChanges implements CatalogueApi {
           { hint: "give the number that it should have afterwards" },
         );
       }
-      requireFeature(replica, "partitions");
       checkRoom(replica, partitions - logs.length);
       checkToken(token);
 
@@ -124,9 +115,8 @@ export class CatalogueChanges implements CatalogueApi {
       const { logs, name } = topicWithId(state.catalogue, id);
       const control = logs.length > 1 ? "deleteTopic" : "deleteLog";
       const erase = this.#defaultLog.context.remoteStore !== undefined;
-      const remembers = state.clusterVersion >= SINCE_VERSION.rememberedDeletions;
       await proposals.appendMaintenance([
-        { control, id, ...(erase && { erase }), ...(remembers && { nameHash: crc32(name) }) },
+        { control, id, ...(erase && { erase }), nameHash: crc32(name) },
       ]);
     });
   }
@@ -258,34 +248,22 @@ export class CatalogueChanges implements CatalogueApi {
       });
     }
 
-    requireFeature(replica, "logs");
     if (partitions < 1) {
       throw new LogError("INVALID_ARGUMENT", `a log has at least 1 partition, not ${partitions}`);
     }
-    if (partitions > 1 || !isEarlyLogName(name)) requireFeature(replica, "partitions");
     checkRoom(replica, partitions);
 
-    const settings = this.#settingsWith(changes, replica.state.clusterVersion);
-    requireFeaturesOf(replica, settings);
-    return settings;
-  }
-
-  #settingsWith(changes: Partial<LogSettings>, clusterVersion: number): LogSettings {
     const settings = { ...this.defaultSettings(), ...changes };
     const problem =
       settings.remoteStorageEnable && !this.hasRemoteStore()
         ? "this node has no remote storage: set remote.storage.location on every node first"
-        : settingsProblem(settings, clusterVersion);
+        : settingsProblem(settings);
     if (problem === undefined) return settings;
 
     const hint =
       "settings that you do not give come from the nodes' configuration; " +
       "retention.ms=unlimited, key.index=false or remote.storage.enable=false overrides them";
-    throw new LogError(
-      "INVALID_ARGUMENT",
-      problem,
-      badCombination(settings, clusterVersion) && { hint },
-    );
+    throw new LogError("INVALID_ARGUMENT", problem, badCombination(settings) && { hint });
   }
 }
 
@@ -300,8 +278,6 @@ function canShareEntry(
   { state }: Replica,
 ): boolean {
   if (planned.length === 0) return true;
-  // Earlier cluster versions have no type of entry that creates several logs.
-  if (state.clusterVersion < SINCE_VERSION.partitions) return false;
   const hasRoom = state.catalogue.logs.length + planned.length + partitions < MAX_LOGS;
   return hasRoom && planned.every((log) => log.name !== name);
 }
@@ -332,7 +308,6 @@ function topicWithId(
 
 function checkRoom(replica: Replica, added: number): void {
   const present = replica.state.catalogue.logs.length + 1;
-  if (present + added > MAX_EARLY_LOGS) requireFeature(replica, "partitions");
   if (present + added > MAX_LOGS) {
     throw new LogError(
       "INVALID_ARGUMENT",

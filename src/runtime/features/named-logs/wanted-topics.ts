@@ -6,7 +6,7 @@ import { LogError } from "../../../common/errors.ts";
 import type { Handshake, WantedTopic } from "../../../transport/peer-transport.ts";
 import type { LocalLog } from "../../local-log.ts";
 import type { CatalogueApi } from "../../node-api.ts";
-import { kafkaTopicChanges } from "../../replica/cluster-versions.ts";
+import { KAFKA_TOPIC_CHANGES } from "../../replica/cluster-versions.ts";
 
 const ASK_TIMEOUT_MS = 2000;
 
@@ -48,8 +48,7 @@ async function tryToCreate(
   { name, partitions }: WantedTopic,
 ): Promise<string | undefined> {
   try {
-    const changes = kafkaTopicChanges(defaultLog.replica().state.clusterVersion);
-    await catalogue.create(name, changes, { partitions });
+    await catalogue.create(name, KAFKA_TOPIC_CHANGES, { partitions });
     return undefined;
   } catch (thrown) {
     defaultLog.unexpected(thrown);

@@ -1,4 +1,4 @@
-import { CLUSTER_VERSION, SINCE_VERSION } from "../../../common/cluster-version.ts";
+import { CLUSTER_VERSION } from "../../../common/cluster-version.ts";
 import { exceptLogErrors, LogError } from "../../../common/errors.ts";
 import { upgradeProblem } from "../../peers/peer-versions.ts";
 import type { MaintenanceEntry, ProposalQueue } from "./proposals.ts";
@@ -59,16 +59,15 @@ export class LeaderDuties {
 
   /**
    * Corrects the clock that timestamps entries, once a majority of the nodes has disagreed with it
-   * for long enough. If the cluster version allows it, a `time` entry records the correction.
+   * for long enough. A `time` entry records the correction.
    */
   #updateTime(): void {
     const { log, state, time } = this.#context;
     if (!this.#proposals.open || !time.isOutdated(log.tail.timestamp)) return;
-    if (state.clusterVersion < SINCE_VERSION.timePeriods) return time.follow();
     // This no-op gets a timestamp of the old period, so the log shows how long that period lasted.
     this.#append(["noop"]);
     const controls: MaintenanceEntry[] = [{ control: "time" }];
-    if (state.clusterVersion >= SINCE_VERSION.delayedJobs && state.queues.all().length > 0) {
+    if (state.queues.all().length > 0) {
       controls.push({ control: "shiftQueues", fromMs: time.nowMs(log.tail.timestamp) });
     }
     this.#append(controls, this.#timeJumped);

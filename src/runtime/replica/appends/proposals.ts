@@ -231,7 +231,7 @@ export class ProposalQueue {
     settle?.(error);
   }
 
-  /** Begins to accept appends if the no-op of this term and the settings are applied. */
+  /** Begins to accept appends if the no-op of this term and the first entries are applied. */
   openSoon(): void {
     if (this.#open || this.#context.leader.role !== "leader") return;
     this.#context.scheduler.defer(() => this.#tryOpen());
@@ -240,7 +240,7 @@ export class ProposalQueue {
   #tryOpen(): void {
     const { leader } = this.#context;
     if (this.#open || leader.role !== "leader" || !this.#context.core.status().ready) return;
-    if (this.#context.state.settings === undefined) return this.#beginning.begin();
+    if (!this.#beginning.isDone) return this.#beginning.begin();
     if (!this.#key.adopt()) return;
 
     this.#open = true;

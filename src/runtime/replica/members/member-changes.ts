@@ -25,7 +25,6 @@ import type { AppendAck } from "../appends/append-api.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import { membersEntry, settleOf } from "../appends/proposed-entries.ts";
 import type { SnapshotStatus } from "../commands/maintenance-api.ts";
-import { requireFeature } from "../cluster-versions.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { correctedMembers, describeMembers, diskOf, voterProblem } from "./member-details.ts";
 import type { LearnerProgress, MembersApi } from "./members-api.ts";
@@ -89,7 +88,6 @@ export class MemberChanges implements MembersApi {
   present(): Membership {
     const { core, leader } = this.#context;
     if (!this.#proposals.open) throw leader.refusal();
-    requireFeature(this.#context, "members");
     const { commitIndex, configuration } = core.status();
     const { index, membership } = configuration;
     if (membership.outgoing !== undefined || index > commitIndex) {

@@ -2,7 +2,6 @@ import type { SegmentStatus } from "../../../storage/types.ts";
 import { type Problem, problemsOf } from "../../observers/problems.ts";
 import { MAX_LAG_ENTRIES } from "../../observers/readiness.ts";
 import type { Cursors } from "../features/cursors/cursors.ts";
-import { ignoredLag, ignoredRetention } from "../appends/log-initializer.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import { conflictOf } from "../guards/conflict.ts";
 import type { CoreLoop } from "../core-loop.ts";
@@ -99,7 +98,6 @@ export class ReplicaReports {
       retentionHeld: this.#parts.retention.lastingHold,
       upkeepDelayed: this.#parts.truncation.cleaner.delay,
       compactionOverdue: this.#tasks.purgeDeadline.missed,
-      lagIgnored: leadsCluster ? ignoredLag(this.#context) : undefined,
       keyIndex: this.#parts.keyIndex.delay,
       keysNearLimit: this.#parts.compactedKeys.nearOverflow,
       tooManyKeys: this.#parts.compactedKeys.overflow,
@@ -107,7 +105,6 @@ export class ReplicaReports {
       settingsBlocked: this.#parts.settings.obstacle,
       queueSpace: this.#parts.queues.spaceProblem,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
-      settingIgnored: leadsCluster ? ignoredRetention(this.#context) : undefined,
       keyMissing: this.#tasks.keyRetirement.missingKeys,
       keyAwaited: leadsCluster ? awaitedKey(this.#context) : undefined,
     });

@@ -1,15 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { SINCE_VERSION } from "../../../../src/common/cluster-version.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
 import { leaderIn } from "../../../../src/runtime/node-api.ts";
 import { ClientProcess } from "../../../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../../src/sim/disk/write-outcome.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
-import { LOG_LIST_FORMAT } from "../../../../src/storage/disk/log-list.ts";
-import { decodeRecord } from "../../../../src/storage/disk/paired-record.ts";
 import { noCounts, verifyPath } from "../../../../src/storage/recovery/verify.ts";
-import { filesOf, logOn, LogsCluster, withOldPeers } from "./logs-cluster.ts";
+import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
 
 const VALUES = ["a", "b", "c"];
 
@@ -232,80 +229,6 @@ describe("the saved entries of a closed log", () => {
     expect(await values()).toEqual(VALUES);
   });
 });
-
-describe.each(["at a start", "while it runs"])(
-  "an old cluster's node that closes a log %s",
-  (when) => {
-    async function withClosed() {
-      let isOld = true;
-      const setup = await withOrders(3, {
-        ports: (_nodeId, ports) => withOldPeers(ports, SINCE_VERSION.savedGroups - 1, () => isOld),
-      });
-      const { cluster, host, id, log, other } = setup;
-      const { simulation } = cluster;
-      const lastIndex = () => log()?.status().raft?.lastIndex;
-      const acknowledged = lastIndex();
-      let putBack: (() => void) | undefined;
-      if (when === "at a start") {
-        simulation.crash(host, ALL_LOST);
-        putBack = corrupt(host, id, /hard-state/);
-        await setup.startClosed();
-      } else {
-        await cluster.result((await cluster.leaderOf(id)).replica().maintenance.roll(false));
-        host.disk.fault({ operation: "read", path: new RegExp(`${id}/log/`), effect: "fail" });
-        await setup.untilClosed();
-      }
-      isOld = false;
-      // These appends are enough to wrap around the journal, which is a ring.
-      for (let count = 0; count < 150; count++) await cluster.appendTo(other, "x");
-      expect(await cluster.valuesOn(host.nodeId, other, 150)).toHaveLength(150);
-      /**
-       * Checks the log on this node while the other nodes are down, so that no peer can supply
-       * entries.
-       */
-      const expectWholeAlone = async () => {
-        for (const one of simulation.hosts) simulation.crash(one, ALL_LOST);
-        putBack?.();
-        await cluster.restarted(host);
-        await cluster.until("it is open", () => lastIndex() !== undefined);
-        expect(lastIndex()).toBeGreaterThanOrEqual(acknowledged ?? Infinity);
-      };
-      return { ...setup, expectWholeAlone };
-    }
-
-    it("writes no new format, and keeps the journal through a clean stop", async () => {
-      const { cluster, expectWholeAlone, host, id } = await withClosed();
-      await cluster.result(Promise.resolve(host.node?.close()));
-      expect(savedFiles(host, id)).toEqual([]);
-      const list = host.disk.readFile("data/log-list.0");
-      expect(decodeRecord({ ...LOG_LIST_FORMAT, version: 1 }, list).kind).toBe("valid");
-      expect(host.disk.files()).toContain("data/journal");
-      await expectWholeAlone();
-    });
-
-    it("saves its entries after the upgrade", async () => {
-      const { cluster, expectWholeAlone, host, id, other } = await withClosed();
-      for (const one of cluster.simulation.hosts.filter((each) => each !== host)) {
-        cluster.simulation.kill(one);
-        await cluster.restarted(one);
-      }
-      await cluster.simulation.runFor(10_000);
-      await cluster.result((await cluster.leader()).catalogue.upgrade());
-      await cluster.simulation.runFor(3000);
-      expect(savedFiles(host, id)).toHaveLength(2);
-      for (let count = 0; count < 150; count++) await cluster.appendTo(other, "y");
-      await expectWholeAlone();
-    });
-
-    it("frees the journal when the log is deleted", async () => {
-      const { cluster, host, id } = await withClosed();
-      await cluster.delete(id);
-      await cluster.simulation.runFor(3000);
-      await cluster.result(Promise.resolve(host.node?.close()));
-      expect(host.disk.files()).not.toContain("data/journal");
-    });
-  },
-);
 
 describe("a single node with a closed log", () => {
   it("names the corruption to the calls that look for its leader", async () => {

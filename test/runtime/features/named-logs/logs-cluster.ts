@@ -25,7 +25,10 @@ export const membersIn = (log: LogApi | undefined): Membership =>
 export const filesOf = (host: SimHost, id: string) =>
   host.disk.files().filter((path) => path.includes(`/logs/${id}/`));
 
-/** Makes every peer seem to support only this version, for as long as `isOld` says so. */
+/**
+ * Makes every peer seem to support only this version, for as long as `isOld` says so. The logs stay
+ * at that version until an upgrade.
+ */
 export function withOldPeers(ports: NodePorts, version: number, isOld: () => boolean): NodePorts {
   const { transport } = ports;
   const meet = transport.meet.bind(transport);
@@ -34,7 +37,11 @@ export function withOldPeers(ports: NodePorts, version: number, isOld: () => boo
     if (!isOld()) return theirs;
     return { ...theirs, identity: { ...theirs.identity, supportedVersion: version } };
   };
-  return { ...ports, transport: Object.assign(transport, { meet: meetOld }) };
+  return {
+    ...ports,
+    oldestVersion: version,
+    transport: Object.assign(transport, { meet: meetOld }),
+  };
 }
 
 /** Drops the messages that arrive for a log, for as long as `muted` has its id. */

@@ -5,7 +5,6 @@ import { seededRandom } from "../../../../src/common/ports.ts";
 import { Rescue } from "../../../../src/runtime/offline/rescue/rescue.ts";
 import { upgrade } from "../../../../src/service/upgrade.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
-import { DEFAULT_LOG_SETTINGS } from "../../../../src/statemachine/settings.ts";
 import { byTier } from "../../../support/seed.ts";
 import { gathered, putBack } from "../../offline/rescue/copied-directories.ts";
 import { logOn, LogsCluster, withMutedLogs, withOldPeers } from "./logs-cluster.ts";
@@ -138,23 +137,5 @@ describe("an upgrade of a cluster that is lost before its named logs are raised"
     expect(versionsIn(cluster)).toHaveLength(4);
     const again = upgradeOn(cluster, best.nodeId);
     expect(await cluster.result(again)).toEqual({ clusterVersion: CLUSTER_VERSION });
-  });
-});
-
-describe("a cluster before version 9", () => {
-  it("creates no log that its older programs could not open", async () => {
-    const { cluster, ids } = await oldCluster(1);
-    const { catalogue } = await cluster.leader();
-    const changes: (() => Promise<unknown>)[] = [
-      () => catalogue.create("_a", {}),
-      () => catalogue.create("x".repeat(65), {}),
-      () => catalogue.create("wide", {}, { partitions: 2 }),
-      () => catalogue.extend(ids[0] ?? "", DEFAULT_LOG_SETTINGS, { partitions: 2 }),
-    ];
-    for (const change of changes) {
-      await expect(cluster.result(change())).rejects.toThrow("does not know partitions");
-    }
-    await cluster.result(catalogue.upgrade());
-    for (const change of changes) await cluster.result(change());
   });
 });

@@ -238,16 +238,4 @@ describe("a time period", () => {
     expect(clocks.lead(20)).toBe(1);
     expect(clocks.lastMs).toBe(clocks.today - DAY_MS);
   });
-
-  it("does not start below cluster version 2, where timestamps wait for the clocks", () => {
-    clocks.lastMs = clocks.today + DAY_MS;
-    clocks.run(20);
-    expect(clocks.time.isOutdated(clocks.lastMs)).toBe(true);
-    clocks.time.follow();
-    const { lastMs } = clocks;
-    clocks.run(20);
-    expect(clocks.lastMs).toBe(lastMs);
-    expect(clocks.time.confirmedMs(lastMs)).toBe(clocks.today);
-    expect(clocks.time.isOutdated(lastMs)).toBe(true);
-  });
 });

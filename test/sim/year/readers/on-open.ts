@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { open, type OpenOptions } from "../../../../src/embedding/open.ts";
-import type { BalsaClient } from "../../../../src/index.ts";
+import type { Client } from "../../../../src/index.ts";
 import { LONG_RETRY } from "../../../support/until.ts";
 import type { Happening } from "../happenings.ts";
 import { Operator } from "../operator.ts";
@@ -17,10 +17,10 @@ const ROUNDS = 4;
 const LOCAL = { mayBeRemote: false };
 
 class Program extends Operator {
-  #client: BalsaClient | undefined;
+  #client: Client | undefined;
 
-  get client(): BalsaClient {
-    return this.#client as BalsaClient;
+  get client(): Client {
+    return this.#client as Client;
   }
 
   get nowMs(): number {

@@ -1,5 +1,4 @@
 import { LogIndex } from "../../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { exceptLogErrors } from "../../../../common/errors.ts";
 import { writtenMs } from "../../../../common/time-period.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
@@ -70,7 +69,7 @@ export class Purges {
   get isUseful(): boolean {
     const { log, state, time } = this.#context;
     const settings = settingsInForce(this.#context);
-    if (!compacts(settings) || state.clusterVersion < SINCE_VERSION.purges) return false;
+    if (!compacts(settings)) return false;
     return isPurgeUseful(settings, state, time.nowMs(log.tail.timestamp));
   }
 

@@ -9,8 +9,6 @@ import {
   MAX_NAME_BYTES,
   type OpenedCursor,
 } from "../../../../statemachine/cursors.ts";
-import { requireFeature } from "../../cluster-versions.ts";
-import type { ReplicaContext } from "../../replica-context.ts";
 
 /** An epoch is a u32 in the header of a frame. The id of a name contains its first epoch. */
 const MAX_EPOCH = QUEUE_ID_BASE - FIRST_NAMED_ID;
@@ -45,7 +43,7 @@ export function checkKept(group: string, next: number, logStartOffset: number): 
  * Checks the name of a named producer or a consumer group.
  * @throws LogError if the name is empty or too long, or the cluster version lacks this `kind`
  */
-export function checkName(context: ReplicaContext, kind: CursorKind, name: string): void {
+export function checkName(kind: CursorKind, name: string): void {
   const bytes = Buffer.byteLength(name);
   if (bytes === 0 || bytes > MAX_NAME_BYTES) {
     throw new LogError(
@@ -53,5 +51,4 @@ export function checkName(context: ReplicaContext, kind: CursorKind, name: strin
       `the name of a ${kind} must have 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`,
     );
   }
-  requireFeature(context, kind.startsWith("kafka") ? "kafka" : "names");
 }

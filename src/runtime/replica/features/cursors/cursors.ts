@@ -1,5 +1,4 @@
 import type { Offset } from "../../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { KAFKA_PRODUCER_IDLE_MS, MAX_RECEIVED_NUMBER } from "../../../../common/limits.ts";
 import { nameInCommand } from "../../../../common/log-hints.ts";
@@ -84,7 +83,7 @@ export class Cursors implements CursorsApi {
   }
 
   async open(kind: CursorKind, name: string, opening: CursorOpening = {}): Promise<CursorOpened> {
-    checkName(this.#context, kind, name);
+    checkName(kind, name);
     const hash = hashOf(kind, name);
     const isCounted = [opening.first, opening.next].every((at = 0) => at <= MAX_RECEIVED_NUMBER);
     if (!isCounted) throw new LogError("INVALID_ARGUMENT", "the position is too large");
@@ -127,7 +126,7 @@ export class Cursors implements CursorsApi {
       const text = storedName(this.#context, name, hash);
       const next = opening.next ?? known?.next ?? first;
       opened = { kind, id, epoch, hash, holder, ...text, next, source };
-      return [{ control: "open", opened, ...(this.#namesLast && { forgets }) }];
+      return [{ control: "open", opened, forgets }];
     });
 
     const { id, epoch, next: continues } = opened as OpenedCursor;
@@ -177,7 +176,7 @@ export class Cursors implements CursorsApi {
 
   join(name: string, member: GroupMember): GroupPlace {
     if (!this.#proposals.open) throw this.#context.leader.refusal();
-    checkName(this.#context, "group", name);
+    checkName("group", name);
 
     const known = this.find("group", name);
     checkSource(name, known ?? this.#groups.get(name)?.firstMember, member.source);
@@ -307,10 +306,6 @@ export class Cursors implements CursorsApi {
     return name;
   }
 
-  get #namesLast(): boolean {
-    return this.#context.state.clusterVersion >= SINCE_VERSION.lastingNames;
-  }
-
   /**
    * Returns the ids to delete so that a new name fits. It returns none while there is room, and
    * never a group once groups do not expire.
@@ -325,8 +320,7 @@ export class Cursors implements CursorsApi {
     if (kind === "kafkaProducer") {
       return [replacedKafkaProducer(oldest, time.nowMs(log.tail.timestamp))];
     }
-    const lasts = kind === "group" && this.#namesLast;
-    if (!lasts && hasExpired(oldest, log.tail.timestamp)) return [oldest.id];
+    if (kind !== "group" && hasExpired(oldest, log.tail.timestamp)) return [oldest.id];
 
     // Waiting does not help, so the error is one that clients do not retry.
     throw new LogError("INVALID_ARGUMENT", `the log knows ${MAX_NAMES} ${kind}s already`, {

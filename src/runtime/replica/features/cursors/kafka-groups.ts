@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../../../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../../../../common/log-id.ts";
@@ -107,7 +106,7 @@ export class KafkaGroups implements KafkaGroupsApi {
     offsets: ReadonlyMap<LogId, number | undefined>,
     { confirm, metadata }: CommitOptions = {},
   ): Promise<ReadonlyMap<LogId, CommitRefusal>> {
-    checkName(this.#context, KIND, group);
+    checkName(KIND, group);
 
     const coordinator = this.#coordinator;
     const commit = async (some: typeof offsets): Promise<ReadonlyMap<LogId, CommitRefusal>> => {
@@ -203,7 +202,7 @@ export class KafkaGroups implements KafkaGroupsApi {
    * `#move` can see that nothing has changed.
    */
   #storedMetadata(hash: string, known: Cursor | undefined, text = ""): StoredText | undefined {
-    if (text === "" || !this.#isUpgraded) return undefined;
+    if (text === "") return undefined;
     if (known !== undefined && this.#metadataOf(known) === text) return known.metadata;
     return storedText(this.#context, text, hash);
   }
@@ -213,14 +212,8 @@ export class KafkaGroups implements KafkaGroupsApi {
     return metadata === undefined ? "" : plainText(this.#context, metadata, hash);
   }
 
-  get #isUpgraded(): boolean {
-    return this.#context.state.clusterVersion >= SINCE_VERSION.kafkaMembers;
-  }
-
   roomFor(group: string): (source: LogId) => boolean {
-    // Before cluster version 9, a group may read a partition even if the limit on stored offsets
-    // would keep it from committing there. That matches the behaviour of older releases.
-    return this.#isUpgraded ? this.#roomIn(this.#context.state.cursors, group) : () => true;
+    return this.#roomIn(this.#context.state.cursors, group);
   }
 
   #roomIn(cursors: CursorTable, group: string): (source: LogId) => boolean {
@@ -267,7 +260,7 @@ export class KafkaGroups implements KafkaGroupsApi {
   }
 
   async seek(group: string, source: LogId, next: number): Promise<void> {
-    checkName(this.#context, KIND, group);
+    checkName(KIND, group);
     if (next > MAX_RECEIVED_NUMBER) {
       throw new LogError("INVALID_ARGUMENT", "the position is too large");
     }

@@ -1,6 +1,5 @@
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import type { LogId } from "../../../../common/log-id.ts";
-import { type CursorTable, MAX_NAMES } from "../../../../statemachine/cursors.ts";
+import { type CursorTable } from "../../../../statemachine/cursors.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
 
 /**
@@ -19,13 +18,11 @@ export const NEW_GROUPS_SHARE = 7 / 8;
 /** Counts the committed offsets (*positions*) of Kafka groups against their limits. */
 export class PositionQuota {
   readonly #logNames: ReadonlyMap<LogId, string>;
-  readonly #isLarge: boolean;
   #positions = 0;
   #nameBytes = 0;
 
-  constructor(state: Pick<LogState, "catalogue" | "clusterVersion">, cursors: CursorTable) {
+  constructor(state: Pick<LogState, "catalogue">, cursors: CursorTable) {
     this.#logNames = new Map(state.catalogue.logs.map(({ id, name }) => [id, name]));
-    this.#isLarge = state.clusterVersion >= SINCE_VERSION.kafkaMembers;
     for (const [source, { nameBytes, positions }] of cursors.kafkaUsage.sources) {
       this.#add(source, positions, nameBytes);
     }
@@ -36,11 +33,10 @@ export class PositionQuota {
    * because existing groups have a higher limit.
    */
   get useRatio(): number {
-    return this.#usedShare / (this.#isLarge ? NEW_GROUPS_SHARE : 1);
+    return this.#usedShare / NEW_GROUPS_SHARE;
   }
 
   get #usedShare(): number {
-    if (!this.#isLarge) return this.#positions / MAX_NAMES;
     return Math.max(
       this.#positions / MAX_KAFKA_POSITIONS,
       this.#nameBytes / MAX_POSITION_NAME_BYTES,

@@ -1,5 +1,4 @@
 // This file stores the members of Kafka groups in the log, so that they survive an election.
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import type { CursorTable } from "../../../../statemachine/cursors.ts";
 import {
   endOfGeneration,
@@ -40,7 +39,6 @@ export function rosterChanges(
   roster: Roster | undefined,
   hasSpace = true,
 ): readonly GenerationControl[] {
-  if (context.state.clusterVersion < SINCE_VERSION.kafkaMembers) return [];
   const before = cursors.generations.get(hash);
   if (before?.revision === roster?.revision) return [];
   if (roster === undefined || !hasSpace) return before ? [endOfGeneration(before)] : [];

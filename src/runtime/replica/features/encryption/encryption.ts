@@ -1,5 +1,4 @@
 import type { Budget, Holder } from "../../../../common/budget.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../../../common/errors.ts";
 import {
   ENCRYPTED_FLAG,
@@ -49,7 +48,7 @@ export function nextKey({
       : undefined;
   // A leader without a key file must not begin an unencrypted log if the other members have keys.
   const keyId = first ?? own.at(-1) ?? others.flatMap(([, peer]) => peer?.keyIds?.at(-1) ?? [])[0];
-  if (keyId === undefined || state.clusterVersion < SINCE_VERSION.encryption) return undefined;
+  if (keyId === undefined) return undefined;
   if (state.encryptionKeys.some((known) => known.keyId === keyId)) return undefined;
 
   const lackedBy = defaultLog === undefined ? lackingMembers(keyId) : ["the default log"];

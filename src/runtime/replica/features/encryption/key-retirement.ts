@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { exceptLogErrors } from "../../../../common/errors.ts";
 import { ciphertextId } from "../../../../statemachine/ciphertexts.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
@@ -35,7 +34,6 @@ export class KeyRetirement {
   check(): void {
     const { clock, fail, state } = this.#context;
     if (this.#isProposing || !this.#proposals.open || state.encryptionKeys.length < 2) return;
-    if (state.clusterVersion < SINCE_VERSION.reencryption) return;
     const { keyId = "" } = state.encryptionKeys.at(-1) ?? {};
     const atMs = clock.nowMs();
     if (this.#searched?.keyId === keyId && atMs < this.#searched.atMs + SEARCH_EVERY_MS) return;

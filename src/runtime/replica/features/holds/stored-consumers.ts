@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import type { LogId } from "../../../../common/log-id.ts";
 import { logsOfTopic } from "../../../../common/topics.ts";
@@ -9,7 +8,6 @@ import type { Hold, HoldControl } from "../../../../statemachine/holds.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
 import { type Queue, stateOf } from "../../../../statemachine/queues.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
-import { requireFeature } from "../../cluster-versions.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { plainName, QueueTexts } from "../encryption/stored-texts.ts";
@@ -266,9 +264,7 @@ export class StoredConsumers implements SiblingLog {
    * yet that `retention.keep.unprocessed` is set.
    */
   async #learnSettings(source: LogId): Promise<void> {
-    const { defaultLog, neighbour, unexpected } = this.#context;
-    const version = Math.max(this.state.clusterVersion, defaultLog?.clusterVersion() ?? 0);
-    if (version < SINCE_VERSION.keepUnprocessed) return;
+    const { neighbour, unexpected } = this.#context;
     this.#listener.needsSource(source);
     const log = neighbour(source);
     const settings = await log?.catchUp(CONFIRMATION_MS).then(() => log.state.settings, unexpected);
@@ -287,7 +283,6 @@ export class StoredConsumers implements SiblingLog {
     if (source !== logRef.id) await this.#learnSettings(source);
     if (!this.#keepsUnprocessed(source)) return 0;
 
-    requireFeature(this.#context, "keepUnprocessed");
     const offset = Math.min(hold.offset, ...this.#offsetsWanted(source));
     const { index } = await this.#proposals.appendMaintenance([
       { control: "hold", source, offset },

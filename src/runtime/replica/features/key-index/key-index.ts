@@ -1,5 +1,4 @@
 import { Offset } from "../../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { join, KEYS_DIRECTORY } from "../../../../storage/disk/layout.ts";
 import type { KeyFile } from "../../../../storage/keys/key-file.ts";
@@ -159,16 +158,7 @@ export class KeyIndex implements KeyIndexApi {
 
   /** A message that says why the index has been failing for a while, or was refused. */
   get delay(): string | undefined {
-    const { clock, options, state } = this.#context;
-    // The first leader has left the setting out.
-    const isTooOld = state.settings !== undefined && state.clusterVersion < SINCE_VERSION.keyIndex;
-    if (options.settings.keyIndex && isTooOld) {
-      return (
-        "key.index needs a newer cluster version: run `balsa upgrade` first, " +
-        "and then `balsa config set key.index=true`; an upgrade cannot be undone"
-      );
-    }
-
+    const { clock } = this.#context;
     const isLasting = (one: { readonly sinceMs: number } | undefined) =>
       one && clock.nowMs() >= one.sinceMs + LASTING_MS;
     const failure = [this.#index?.tasks.failure, this.#rebuilding].find(isLasting);

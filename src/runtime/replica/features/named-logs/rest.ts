@@ -1,5 +1,4 @@
 import type { NodeId } from "../../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import type { Effect, Message, RaftEvent, RaftStatus } from "../../../../raft/index.ts";
 import type { RestWatch } from "../../../../transport/peer-transport.ts";
 import type { LogContext } from "../../../context.ts";
@@ -37,9 +36,9 @@ export class Rest {
   }
 
   /** Tells the core that it may rest, as soon as the cluster version allows that. */
-  followVersion(version: number, core: { post(event: RaftEvent): void }): void {
+  allow(core: { post(event: RaftEvent): void }): void {
     const { transport } = this.#context;
-    if (this.#isAllowed || version < SINCE_VERSION.rest || transport.rest === undefined) return;
+    if (this.#isAllowed || transport.rest === undefined) return;
     this.#isAllowed = true;
     core.post({ type: "restAllowed" });
   }

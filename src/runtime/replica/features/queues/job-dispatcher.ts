@@ -222,7 +222,6 @@ export class JobDispatcher {
     const spaceLookMs = this.space.look(this.pool.all(), nowMs);
     this.#lastRound = planRound({
       queue: this.#queue,
-      clusterVersion: state.clusterVersion,
       workers: this.pool.all(),
       health: this.pool.health,
       schedule: this.#schedule,

@@ -1,4 +1,3 @@
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { RUN_AT_HEADER, runAtOf } from "../../../../common/run-at.ts";
 import { NO_KEY } from "../../../../statemachine/open-jobs.ts";
 import type { Opening } from "../../../../statemachine/queue-controls.ts";
@@ -38,11 +37,11 @@ export class JobOpener {
    * offset, if there is one.
    */
   openNext(): number | undefined {
-    const { clusterVersion, logMs, schedule } = this.#input;
+    const { logMs, schedule } = this.#input;
     while (this.#record !== undefined && this.#hasRoom) {
       const { offset } = this.#record;
       const keyHash = schedule.keys.note(this.#record);
-      const runAt = runAtIn(this.#record, clusterVersion, logMs);
+      const runAt = runAtIn(this.#record, logMs);
       const isDue = typeof runAt === "number" && runAt <= logMs;
 
       this.#record = this.#ahead.next().value;
@@ -57,9 +56,9 @@ export class JobOpener {
   }
 
   get opening(): Opening {
-    const { clusterVersion, queue, schedule } = this.#input;
+    const { queue, schedule } = this.#input;
     const open = this.#open;
-    const hasKeys = queue.definition.byKey && clusterVersion >= SINCE_VERSION.largeQueues;
+    const hasKeys = queue.definition.byKey;
     const keys = { secret: schedule.keys.newSecret, keyHashes: this.#keyHashes };
     return {
       open,
@@ -93,12 +92,8 @@ export class JobOpener {
  * Returns the time from which a job may run, as its header `balsa-run-at` states, or 0 without that
  * header. Returns an error message if the header is invalid.
  */
-export function runAtIn(
-  { headers }: LogRecord,
-  clusterVersion: number,
-  logMs: number,
-): number | string {
+export function runAtIn({ headers }: LogRecord, logMs: number): number | string {
   const header = headers.findLast(({ name }) => name === RUN_AT_HEADER);
-  if (header === undefined || clusterVersion < SINCE_VERSION.delayedJobs) return 0;
+  if (header === undefined) return 0;
   return runAtOf(Buffer.from(header.value).toString("latin1"), logMs);
 }

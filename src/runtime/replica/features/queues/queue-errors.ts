@@ -1,11 +1,5 @@
 import { LogError } from "../../../../common/errors.ts";
-import {
-  DEFAULT_QUEUE_WINDOW,
-  MAX_OPEN_JOBS,
-  MAX_QUEUE_WORKERS,
-  MAX_QUEUES,
-  SMALL_QUEUE_WINDOW,
-} from "../../../../common/limits.ts";
+import { MAX_OPEN_JOBS, MAX_QUEUE_WORKERS, MAX_QUEUES } from "../../../../common/limits.ts";
 import { nameInCommand } from "../../../../common/log-hints.ts";
 import type { Queue, QueueTable } from "../../../../statemachine/queues.ts";
 import type { WantedQueue } from "./queues-api.ts";
@@ -48,8 +42,7 @@ function difference(
   // The worker's `window` (the limit of unfinished jobs) must equal the queue's current window. Two
   // other values are accepted too. One is the queue's original window, which running workers still
   // send after an operator has changed it. The other is the smaller default of earlier releases.
-  const isDefault = window === SMALL_QUEUE_WINDOW && queue.window === DEFAULT_QUEUE_WINDOW;
-  if (isDefault || window === queue.window || window === settings.window) return undefined;
+  if (window === queue.window || window === settings.window) return undefined;
   return `has a window of ${settings.window}, not ${window}`;
 }
 

@@ -1,14 +1,9 @@
 import { createHash } from "node:crypto";
 import { Offset } from "../../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import type { FrameBlock } from "../../../../common/frame.ts";
 import { unknownQueue } from "../../../../common/log-errors.ts";
-import {
-  DEFAULT_QUEUE_WINDOW,
-  MAX_OPEN_JOBS,
-  SMALL_QUEUE_WINDOW,
-} from "../../../../common/limits.ts";
+import { DEFAULT_QUEUE_WINDOW } from "../../../../common/limits.ts";
 import { sleep } from "../../../../common/scope.ts";
 import { MAX_NAME_BYTES } from "../../../../statemachine/cursors.ts";
 import { isDelayed, type Queue, stateOf, trimmedCount } from "../../../../statemachine/queues.ts";
@@ -17,7 +12,7 @@ import { ownEntry } from "../../appends/proposed-entries.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { LogOffsets } from "../../reads/read-api.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
-import { requireFeature, settingsInForce } from "../../cluster-versions.ts";
+import { settingsInForce } from "../../cluster-versions.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { JobDispatcher, type JobDispatcherPorts } from "./job-dispatcher.ts";
 import { type JobSummary, JobSummaries } from "./job-summary.ts";
@@ -86,7 +81,6 @@ export class Queues implements QueuesApi {
   async command(name: string, command: QueueCommand): Promise<number> {
     const queue = await this.#confirmed(name);
     if (queue === undefined) throw unknownQueue(name);
-    if (command.kind === "change") requireFeature(this.#context, "queueSettings");
     return this.#dispatcherOf(queue).command(command);
   }
 
@@ -123,7 +117,6 @@ export class Queues implements QueuesApi {
 
   async delayLimitMs(): Promise<number | undefined> {
     await this.#gate.pass();
-    requireFeature(this.#context, "delayedJobs");
     const { retentionKeepUnprocessed, retentionMs } = settingsInForce(this.#context);
     return retentionKeepUnprocessed ? undefined : retentionMs;
   }
@@ -190,11 +183,8 @@ export class Queues implements QueuesApi {
   async #create(wanted: WantedQueue, worker: JoiningWorker): Promise<Queue> {
     const { byKey, name, source } = wanted;
     const { state } = this.#context;
-    requireFeature(this.#context, "queues");
 
-    const isLarge = state.clusterVersion >= SINCE_VERSION.largeQueues;
-    const window = wanted.window ?? (isLarge ? DEFAULT_QUEUE_WINDOW : SMALL_QUEUE_WINDOW);
-    if (window > MAX_OPEN_JOBS) requireFeature(this.#context, "largeQueues");
+    const window = wanted.window ?? DEFAULT_QUEUE_WINDOW;
 
     const { skipTrimmed } = worker.options;
     const offsets = await wanted.reader().offsets("linearizable");
@@ -203,14 +193,13 @@ export class Queues implements QueuesApi {
     const hash = hashOf(name);
     // This check may be outdated when the new entry is applied: another worker may have created the
     // same queue, or the log may have reached its limits for queues. The entry is then ignored.
-    if (state.queues.find(hash) === undefined && window <= state.queues.room(isLarge)) {
+    if (state.queues.find(hash) === undefined && window <= state.queues.room(true)) {
       const storedName = new QueueTexts(this.#context, hash).encrypt(name);
       const queue = { hash, name: storedName, source, byKey, window };
       const result = await this.#consumers.whileHeld([{ source, offset }], ([start = 0]) => {
         const logStartOffset = Offset(Math.max(start, offsets.logStartOffset));
         const next = firstOffset(wanted, { ...offsets, logStartOffset }, skipTrimmed);
-        const creation = { control: "createQueue", queue, next } as const;
-        const control = isLarge ? { ...creation, unreserved: true as const } : creation;
+        const control = { control: "createQueue", queue, next, unreserved: true } as const;
         return new Promise((settle) => this.#proposals.propose([ownEntry(control, settle)]));
       });
       if (result instanceof LogError) throw result;

@@ -126,7 +126,7 @@ export class SourceSurveys {
     let lastTimestamp = 0;
     for (const record of page.frames.flatMap(frameRecords)) {
       if (record.offset < from || record.offset >= end) continue;
-      const runAt = runAtIn(record, this.#context.state.clusterVersion, record.timestamp);
+      const runAt = runAtIn(record, record.timestamp);
       const delayMs = typeof runAt === "number" ? Math.max(0, runAt - record.timestamp) : 0;
       lastTimestamp = record.timestamp;
       dueMs = Math.min(dueMs, lastTimestamp + delayMs);

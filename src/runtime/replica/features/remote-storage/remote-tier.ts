@@ -1,6 +1,5 @@
 import { partitionPoint } from "../../../../common/binary-search.ts";
 import { LogIndex } from "../../../../common/brand.ts";
-import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { eventText } from "../../../../common/event-text.ts";
 import { keyHistoryWarning, withLogFlag } from "../../../../common/log-hints.ts";
@@ -408,8 +407,7 @@ export class RemoteTier {
 
   /** Whether this node leads, and all members understand the entries about the store. */
   get #leads(): boolean {
-    const { clusterVersion } = this.#context.state;
-    return this.#proposals.open && clusterVersion >= SINCE_VERSION.remoteStorage;
+    return this.#proposals.open;
   }
 
   /** Whether this node copies segments to the store. */
@@ -590,8 +588,7 @@ export class RemoteTier {
       throw new FileCorruption(before.object, 0, "this node has another segment in its place");
     }
 
-    const isCounted = state.clusterVersion >= SINCE_VERSION.keepUnprocessed;
-    const measured = isCounted ? log.nonDataBytes(firstIndex) : undefined;
+    const measured = log.nonDataBytes(firstIndex);
     const nonDataBytes = before === undefined ? measured : before.nonDataBytes;
     const stored = { ...segment, nonDataBytes, object, ...copied };
     await this.#proposals.appendMaintenance([{ control: "uploaded", segment: stored }]);

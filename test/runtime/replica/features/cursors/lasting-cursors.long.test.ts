@@ -2,7 +2,6 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../../../src/common/brand.ts";
 import { FIRST_NAMED_ID } from "../../../../../src/common/frame.ts";
 import { decodeControl, encodeControl } from "../../../../../src/statemachine/control.ts";
-import { LogState } from "../../../../../src/statemachine/log-state.ts";
 import {
   MAX_NAMES,
   type CursorControl,
@@ -24,16 +23,6 @@ async function rest(cluster: SmallCluster): Promise<void> {
   cluster.simulation.shiftClocks(cluster.simulation.hosts, EIGHT_DAYS_MS);
   await cluster.simulation.runFor(15_000);
   await cluster.append("k", "later");
-}
-
-async function namesOnEachNode(cluster: SmallCluster) {
-  await cluster.agreed();
-  return cluster.nodes.map((node) =>
-    node.defaultLog
-      .replica()
-      .cursors.all()
-      .map(({ name }) => name),
-  );
 }
 
 async function withFullTable(kind: CursorKind): Promise<SmallCluster> {
@@ -59,23 +48,6 @@ describe("a name that is unused for eight days", () => {
     for (const host of cluster.simulation.hosts) cluster.simulation.start(host);
     expect((await open(cluster, "group", "billing")).next).toBe(3);
     expect((await open(cluster, "producer", "importer")).id).toBe(id);
-  });
-
-  it("is forgotten in cluster version 5, also when version 6 replays the log", async () => {
-    const version = vi.spyOn(LogState.prototype, "clusterVersion", "get").mockReturnValue(5);
-    const cluster = await SmallCluster.started(2, {});
-    await open(cluster, "group", "billing");
-    await rest(cluster);
-    await open(cluster, "group", "audit");
-    expect(await namesOnEachNode(cluster)).toEqual([["audit"], ["audit"], ["audit"]]);
-    version.mockRestore();
-    const follower = await cluster.follower();
-    cluster.simulation.kill(follower);
-    await cluster.restarted(follower);
-    await rest(cluster);
-    await open(cluster, "group", "new");
-    const kept = ["audit", "new"];
-    expect(await namesOnEachNode(cluster)).toEqual([kept, kept, kept]);
   });
 });
 

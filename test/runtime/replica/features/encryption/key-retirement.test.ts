@@ -1,25 +1,24 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { KeyRetirement } from "../../../../../src/runtime/replica/features/encryption/key-retirement.ts";
 import { encodeStateImage } from "../../../../../src/statemachine/log-state.ts";
 import { aesCipher } from "../../../../../src/storage/encryption/aes-gcm.ts";
 import { GroupMember } from "../../../../kafka/group-member.ts";
 import { KafkaCluster } from "../../../../kafka/kafka-cluster.ts";
 import { testKey } from "../../../../support/encryption.ts";
-import { withOldPeers } from "../../../features/named-logs/logs-cluster.ts";
 import { RawWorker } from "../queues/raw-worker.ts";
 
 const [OLD, NEW] = [testKey(1), testKey(2)];
 const [OLD_ID, NEW_ID] = aesCipher([OLD, NEW]).keyIds;
 
-/** Returns a cluster at version 10 whose records have the new key, and whose texts the old one. */
+/** Returns a cluster whose records have the new key, and whose texts keep the old one for now. */
 async function rotated() {
+  const retirement = vi.spyOn(KeyRetirement.prototype, "check").mockReturnValue();
+  onTestFinished(() => retirement.mockRestore());
   let keys = [OLD];
   const cluster = new KafkaCluster(
     1,
     { cleanupPolicy: "compact" },
-    {
-      ports: (_nodeId, ports) =>
-        withOldPeers({ ...ports, encryption: aesCipher(keys) }, 10, () => !keys.includes(NEW)),
-    },
+    { ports: (_nodeId, ports) => ({ ...ports, encryption: aesCipher(keys) }) },
   );
   const { simulation } = cluster;
   const replica = async () => (await cluster.leadingLog()).replica();
@@ -57,20 +56,20 @@ async function rotated() {
       problems: (await cluster.leadingLog()).problems().map(({ kind }) => kind),
     };
   };
-  return { cluster, member, replica, restartWith, texts };
+  return { cluster, member, replica, restartWith, retirement, texts };
 }
 
 describe("an old key", () => {
-  it("is needed by texts until the upgrade, and can then be removed without a loss", async () => {
-    const { cluster, replica, restartWith, texts } = await rotated();
-    const { duties, maintenance, state } = await replica();
+  it("is needed until the texts are encrypted again, and can then be removed", async () => {
+    const { cluster, replica, restartWith, retirement, texts } = await rotated();
+    const { maintenance, state } = await replica();
     const keyHashes = () =>
       state.queues.all().flatMap(({ jobs }) => [0, 1].map((offset) => jobs.get(offset)?.keyHash));
     const before = keyHashes();
     expect(maintenance.retentionStatus().flatMap(({ keyIds }) => keyIds)).toEqual([NEW_ID]);
     expect(maintenance.stateKeys()).toEqual([OLD_ID, NEW_ID]);
 
-    await cluster.result(duties.upgrade());
+    retirement.mockRestore();
     await cluster.until("the texts have the new key", () => maintenance.stateKeys().length === 1);
     expect(state.cursors.generations.size).toBe(1);
     await cluster.append("c", "job");

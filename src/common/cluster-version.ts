@@ -49,7 +49,6 @@ export const FIRST_CLUSTER_VERSION = 1;
 
 /** The versions that the readers and writers of old data must tell apart. */
 export const SINCE_VERSION = {
-  forgetfulDisks: 2,
   members: 3,
   logs: 7,
   largeQueues: 9,

@@ -1,5 +1,4 @@
 import type { NodeId, Term } from "../../common/brand.ts";
-import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { type DiskMark, type DiskProgress, isBehind } from "../../common/disk-mark.ts";
 import { type Membership, membersOf } from "../../common/membership.ts";
 import type { Configuration } from "../../raft/index.ts";
@@ -138,8 +137,6 @@ export class DiskMarks {
     if (mark?.diskId === ours.diskId) {
       const behind = held !== undefined && isBehind(held, mark);
       if (behind || mark.forgot !== undefined) {
-        // Until the cluster version enforces this rule, the node only keeps the numbers for later.
-        if (!this.#enforced) return;
         const reason = mark.forgot ?? accusation(peer.nodeId, mark, held ?? mark);
         return this.#events.diskForgot(reason);
       }
@@ -200,7 +197,7 @@ export class DiskMarks {
     if (peer === undefined) return true;
     if (!this.#isVotersDisk(peer)) return false;
     const mark = this.#disks.current.marks.get(nodeId);
-    return !this.#enforced || mark?.diskId !== peer.diskId || mark.forgot === undefined;
+    return mark?.diskId !== peer.diskId || mark.forgot === undefined;
   }
 
   /** Returns whether this node and the peer have finished comparing their disks. */
@@ -208,8 +205,6 @@ export class DiskMarks {
     const peer = this.#answering.get(nodeId);
     if (peer === undefined) return false;
     if (!this.#isVotersDisk(peer)) return true;
-    // An older release has no boot id and does not compare disks.
-    if (peer.bootId === undefined) return this.#comparedWith.has(nodeId);
     // A running process can get a new disk id, of which the mark under its name says nothing.
     const isMarked = this.markOf(nodeId)?.diskId === peer.diskId;
     return isMarked && this.#compared.get(nodeId) === peer.bootId && this.#comparedWith.has(nodeId);
@@ -280,10 +275,6 @@ export class DiskMarks {
     return this.#identity.current.cluster?.voters.some((one) => one.nodeId === nodeId) === true;
   }
 
-  get #enforced(): boolean {
-    return this.#disks.current.clusterVersion >= SINCE_VERSION.forgetfulDisks;
-  }
-
   #isVotersDisk({ nodeId, diskId }: Pick<PeerIdentity, "diskId" | "nodeId">): boolean {
     const { cluster } = this.#identity.current;
     const known =
@@ -296,7 +287,7 @@ export class DiskMarks {
    * mark, because the core ignores its answers.
    */
   #isMarked(nodeId: NodeId, term: Term): boolean {
-    if (!this.#enforced || !this.isAdmitted(nodeId)) return true;
+    if (!this.isAdmitted(nodeId)) return true;
     return this.isSettled(nodeId) && (this.#disks.current.marks.get(nodeId)?.term ?? 0) >= term;
   }
 

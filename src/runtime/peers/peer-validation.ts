@@ -259,10 +259,7 @@ export class PeerValidation {
     if (nowMs - sinceMs >= UNREACHED_MS) this.#events.unreached(peer);
   }
 
-  /**
-   * Records that the log has reached this cluster version. From version 2 on, disk marks decide
-   * whose answers count.
-   */
+  /** Records that the log has reached this cluster version, which all peers must know. */
   async reachedVersion(clusterVersion: number): Promise<void> {
     if (clusterVersion <= this.#disks.current.clusterVersion) return;
     await this.#disks.update((disks) => ({ ...disks, clusterVersion }));

@@ -433,24 +433,17 @@ describe("a voter that was added later", () => {
   });
 });
 
-describe("a node in a cluster that has not reached version 2", () => {
+describe("a node whose log has not been raised from version 1", () => {
   const first = { ...NEW_DISK, disks: { ...NEW_DISK.disks, clusterVersion: 1 } };
 
-  it("counts the disk of a voter at once, and accuses no older copy", async () => {
+  it("notices an older copy of a disk", async () => {
     const n1 = new Node("n1", first);
-    let n2 = new Node("n2", first);
-    const backup = n2.disk;
-    await n1.meets(n2);
-    expect(n1.counts(n2)).toBe(true);
-    n2 = new Node("n2", n2.disk);
-    await n2.meets(n1);
-    await n1.meets(n2);
+    const backup = new Node("n2", first).disk;
+    await compareAll(n1, new Node("n2", new Node("n2", backup).disk));
+
     const old = new Node("n2", backup);
     await old.meets(n1);
-    expect(old.accused).toBeUndefined();
-    await n1.validation.reachedVersion(2);
-    await old.validation.reachedVersion(2);
-    await old.meets(n1);
+
     expect(old.accused).toMatch(/an older copy/);
   });
 

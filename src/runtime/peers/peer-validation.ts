@@ -187,7 +187,9 @@ export class PeerValidation {
   heard(peer: PeerIdentity, answered: boolean): void {
     const { nodeId } = peer;
     const last = this.#answering.get(nodeId);
-    if (last?.diskId === peer.diskId && last.bootId === peer.bootId) return;
+    const isKnown = last?.diskId === peer.diskId && last.bootId === peer.bootId;
+    // A process that has answered only other calls is still waiting for its handshake.
+    if (isKnown && (answered || this.#hasAnswered(peer))) return;
 
     if (answered) {
       this.#answering.set(nodeId, peer);

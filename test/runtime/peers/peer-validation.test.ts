@@ -439,7 +439,11 @@ describe("a node whose log has not been raised from version 1", () => {
   it("notices an older copy of a disk", async () => {
     const n1 = new Node("n1", first);
     const backup = new Node("n2", first).disk;
-    await compareAll(n1, new Node("n2", new Node("n2", backup).disk));
+    const n2 = new Node("n2", backup);
+    await n1.meets(n2);
+    const restarted = new Node("n2", n2.disk);
+    await restarted.meets(n1);
+    await n1.meets(restarted);
 
     const old = new Node("n2", backup);
     await old.meets(n1);

@@ -48,7 +48,7 @@ async function oldCluster() {
       expect(await cluster.valuesOn("n1", log, 2)).toEqual(["old", "new"]);
     }
   };
-  return { cluster, expectWhole, id, simulation, startAll };
+  return { cluster, expectWhole, id, raised, simulation, startAll };
 }
 
 describe("an old log", () => {

@@ -448,7 +448,7 @@ export const SPLIT_VOTE: Lesson = {
   ],
   // About one seed in 25 splits the votes evenly. If the timing changes, a new one is needed.
   scenario: {
-    seed: 38,
+    seed: 311,
     nodes: 5,
     variant: "quiet",
     actions: [

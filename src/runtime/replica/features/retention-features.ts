@@ -8,10 +8,11 @@ import { CommitAges } from "../guards/commit-ages.ts";
 import { emptiedTo, usesCompacted } from "../reads/log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
-import type {
-  RetentionDecision,
-  RetentionInput,
-  RetentionLimits,
+import {
+  awaitedJob,
+  type RetentionDecision,
+  type RetentionInput,
+  type RetentionLimits,
 } from "../truncation/retention.ts";
 import type { Rolls } from "../truncation/rolls.ts";
 import type { Purges } from "./compaction/purges.ts";
@@ -119,6 +120,9 @@ export class RetentionFeatures {
   /** Adapts the decision to a program's state, to large states and to purges. */
   adapt(input: RetentionInput, decision: RetentionDecision): Partial<RetentionDecision> {
     this.#held.note(decision);
+    // Another node may be able to read the log that is waited for.
+    const isBlind = decision.awaited.length > 0 && awaitedJob(input)?.by === "unknown";
+    if (isBlind) this.#consumers.needsAllLogs();
 
     const deletes = decision.trim !== undefined || decision.snapshot !== undefined;
     const isUnchecked = deletes && deletesRecords(input.settings);

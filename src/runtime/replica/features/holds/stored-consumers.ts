@@ -11,7 +11,7 @@ import type { ProposalQueue } from "../../appends/proposals.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { plainName, QueueTexts } from "../encryption/stored-texts.ts";
-import { isDeleted } from "./consumer-monitor.ts";
+import { allLogIds, isDeleted } from "./consumer-monitor.ts";
 import type { Consumer, SiblingLog } from "./consumers.ts";
 
 /** A log counts as unavailable if this node cannot catch up with it within this time. */
@@ -79,9 +79,15 @@ export class StoredConsumers implements SiblingLog {
   }
 
   get isCurrent(): boolean {
-    const { leaderId, role } = this.#context.leader;
-    if (role === "leader") return this.#proposals.open;
-    return leaderId !== undefined && this.#listener.keepsUp();
+    const { core, leader } = this.#context;
+    // A new log on a full disk gets no settings, and so stays shut until retention has made room.
+    if (leader.role === "leader") return this.#proposals.open || core.status().ready;
+    return leader.leaderId !== undefined && this.#listener.keepsUp();
+  }
+
+  /** Makes this node avoid leading this log while it cannot read one of the others. */
+  needsAllLogs(): void {
+    for (const id of allLogIds(this.#context)) this.#listener.needsSource(id);
   }
 
   holdTaken(): void {

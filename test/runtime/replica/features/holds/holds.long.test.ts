@@ -3,6 +3,7 @@ import { Offset } from "../../../../../src/common/brand.ts";
 import { LogError } from "../../../../../src/common/errors.ts";
 import { DEFAULT_LOG } from "../../../../../src/common/log-id.ts";
 import { readerControls } from "../../../../../src/runtime/offline/offline-entries.ts";
+import { LogInitializer } from "../../../../../src/runtime/replica/appends/log-initializer.ts";
 import { StoredConsumers } from "../../../../../src/runtime/replica/features/holds/stored-consumers.ts";
 import type { Replica } from "../../../../../src/runtime/replica/replica.ts";
 import { leaveFree } from "../../../../../src/sim/faults/disk-faults.ts";
@@ -91,6 +92,47 @@ describe("retention.ms", () => {
     muted.clear();
     await simulation.runFor(10_000);
     expect(await settledStart()).toBe(2);
+  });
+
+  it("goes on at another node if the leader has closed another log", async () => {
+    const { cluster, other, replicaOf, simulation } = await started(0);
+    const events = await cluster.create("events");
+    await cluster.appendTo(events, "old");
+    const host = cluster.host((await cluster.leaderOf(events)).nodeId);
+    simulation.kill(host);
+    for (const path of filesOf(host, other).filter((one) => one.includes("hard-state"))) {
+      host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
+    }
+    await cluster.restarted(host);
+    await simulation.runFor(30_000);
+    expect((await cluster.leaderOf(events)).nodeId).toBe(host.nodeId);
+
+    await cluster.result((await replicaOf(events)).settings.change({ retentionMs: 1000 }));
+    await simulation.runFor(60_000);
+    expect((await replicaOf(events)).state.logStartOffset).toBe(1);
+  });
+
+  it("frees a full disk, which keeps a new log from getting its settings", async () => {
+    const options = { nodes: 1, maxUncommittedBytes: 8192 };
+    const { cluster, set, settledStart, simulation } = await started(60, options);
+    await set({ retentionMs: 20_000 });
+
+    // The disk fills up between the creation of the log and its first settings.
+    const begin = vi.spyOn(LogInitializer.prototype, "begin").mockReturnValue();
+    const created = await cluster.create("new");
+    await simulation.runFor(1000);
+    // The node first makes some room by itself, so the disk is filled twice.
+    for (const host of [...simulation.hosts, ...simulation.hosts]) {
+      leaveFree(host, lowBytes(simulation.options) - 1000);
+      await simulation.runFor(5000);
+    }
+    const initializer = begin.mock.contexts[0] as LogInitializer;
+    begin.mockRestore();
+    initializer.begin();
+
+    await simulation.runFor(60_000);
+    expect(await settledStart()).toBe(60);
+    expect(await cluster.appendTo(created, "first")).toBe(0);
   });
 });
 

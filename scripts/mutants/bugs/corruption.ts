@@ -109,9 +109,8 @@ export const CORRUPTION_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/peers/disk-marks.ts",
-        find: "    if (!this.#enforced || !this.isAdmitted(nodeId)) return true;\n",
-        replace:
-          '    if (!this.#enforced || !this.isAdmitted(nodeId) || nodeId !== "") return true;\n',
+        find: "    if (!this.isAdmitted(nodeId)) return true;\n",
+        replace: '    if (!this.isAdmitted(nodeId) || nodeId !== "") return true;\n',
       },
     ],
     simulation: { faults: "restores" },

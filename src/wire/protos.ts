@@ -16,7 +16,6 @@ import {
   encodePlainRequest,
   encodePlainResponse,
 } from "./codecs/append-stream.ts";
-import { decodePlainBatch, encodePlainBatch } from "./codecs/log-batch.ts";
 import {
   decodePlainJobs,
   decodePlainOutcomes,
@@ -91,10 +90,12 @@ export function stockService(
 keepHiddenClass(protobuf.Reader.create(Buffer.alloc(0)));
 keepHiddenClass(protobuf.Writer.create().uint32(0).bool(false).fork());
 
+/** `fromObject` turns the names of enums into numbers. Without it, each would be sent as 0. */
 function encode(type: protobuf.Type, message: object): Buffer {
   return type.encode(type.fromObject(message)).finish() as Buffer;
 }
 
+/** Without `toObject`, a message has `Long` objects for numbers, and only inherits its defaults. */
 function decode(type: protobuf.Type, bytes: Buffer): object {
   return type.toObject(type.decode(bytes), DECODING);
 }
@@ -198,7 +199,7 @@ export function raftService(): RaftService {
  * `encodeAppendEntries` itself, so that frames are copied only once.
  */
 function withPlainReplication(service: RaftService): RaftService {
-  const { AppendEntries: method, Logs: logs } = service;
+  const { AppendEntries: method } = service;
   return {
     ...service,
     AppendEntries: {
@@ -207,13 +208,6 @@ function withPlainReplication(service: RaftService): RaftService {
       responseSerialize: (message) =>
         encodePlainResult(message) ?? method.responseSerialize(message),
       responseDeserialize: (bytes) => decodePlainResult(bytes) ?? method.responseDeserialize(bytes),
-    },
-    Logs: {
-      ...logs,
-      requestSerialize: (batch) => encodePlainBatch(batch) ?? logs.requestSerialize(batch),
-      requestDeserialize: (bytes) => decodePlainBatch(bytes) ?? logs.requestDeserialize(bytes),
-      responseSerialize: (batch) => encodePlainBatch(batch) ?? logs.responseSerialize(batch),
-      responseDeserialize: (bytes) => decodePlainBatch(bytes) ?? logs.responseDeserialize(bytes),
     },
   };
 }

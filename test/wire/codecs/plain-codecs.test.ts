@@ -20,7 +20,6 @@ import {
   decodePlainResult,
   encodePlainResult,
 } from "../../../src/wire/codecs/append-entries.ts";
-import { decodePlainBatch, encodePlainBatch } from "../../../src/wire/codecs/log-batch.ts";
 import { mangled, stockAnswer } from "./damaged-messages.ts";
 
 type Call = MethodDefinition<object, object>;
@@ -229,48 +228,5 @@ describe("a plain AppendEntries response", () => {
       expect(encodePlainResult(message)).toBeUndefined();
       expect(decodePlainResult(stockEntries.responseSerialize(message))).toBeUndefined();
     }
-  });
-});
-
-describe("A batch of the named logs", () => {
-  const stockLogs = stockService(RAFT_PROTO, "balsa.raft.v1.Raft")["Logs"] as Call;
-  const batch = fc.record({
-    messages: fc.array(
-      fc.record({
-        logId: fc.string({ unit: "grapheme", maxLength: 30 }),
-        kind: fc.constantFrom("APPEND_ENTRIES_REQUEST", "APPEND_ENTRIES_RESPONSE"),
-        body: fc.uint8Array({ maxLength: 300, size: "max" }).map((bytes) => Buffer.from(bytes)),
-        callId: fc.constant(0),
-      }),
-    ),
-  });
-
-  it("is encoded to the bytes of protobufjs, and decoded again", () => {
-    fc.assert(
-      fc.property(batch, (message) => {
-        const bytes = encodePlainBatch(message);
-        expect(bytes?.equals(stockLogs.requestSerialize(message))).toBe(true);
-        expect(decodePlainBatch(bytes as Buffer)).toEqual(message);
-      }),
-    );
-  });
-
-  it("is decoded as protobufjs does, whatever bytes were changed", () => {
-    const encoded = batch.map((message) => stockLogs.requestSerialize(message));
-    fc.assert(
-      fc.property(mangled(encoded), (bytes) => {
-        const decoded = decodePlainBatch(bytes);
-        if (decoded === undefined) return;
-        expect(decoded).toEqual(stockAnswer(stockLogs.requestDeserialize, bytes));
-      }),
-      { numRuns: 1000 },
-    );
-  });
-
-  it("is left to protobufjs when it holds another kind of message", () => {
-    const body = Buffer.alloc(0);
-    const meeting = { messages: [{ logId: "1-a", kind: "MEETING", body, callId: 7 }] } as const;
-    expect(encodePlainBatch(meeting)).toBeUndefined();
-    expect(decodePlainBatch(stockLogs.requestSerialize(meeting))).toBeUndefined();
   });
 });

@@ -115,15 +115,11 @@ groups:
             and {{ .Value }} more{{ end }}{{ end }}, so appends fail
           fix: A majority of the voters must be up and reach each other
 
-      # One or two voters never have one to spare. A leader of release 0.7 does not count its
-      # voters, so there the rule asks whether half of the followers are out of reach.
+      # One or two voters never have one to spare.
       - record: balsa:one_failure_left
         expr: >-
           max by (job, cluster, namespace, log) (balsa_raft_spare_voters <= 0
           and balsa_raft_voters > 2)
-          or (2 * count by (job, cluster, namespace, log) (balsa:peer_unreachable)
-          >= (count by (job, cluster, namespace, log) (balsa_peer_lag_entries) > 1)
-          unless on(job, cluster, namespace, log) balsa_raft_spare_voters)
       - alert: BalsaOneFailureLeft
         expr: count by (job, cluster, namespace) (balsa:one_failure_left)
         for: 5m
@@ -424,12 +420,11 @@ groups:
           fix: >-
             `balsa queue resume NAME --log={{ or $labels.log "default" }}` lets its jobs start again
 
-      # A node of an earlier release has no metric for delayed jobs.
       - alert: BalsaQueueWithoutWorker
         expr: >-
           max by (job, cluster, namespace, log, id, queue) (
           balsa_queue_lag - ignoring(state) balsa_queue_open_jobs{state="parked"}
-          - (balsa_queue_delayed_jobs or 0 * balsa_queue_lag) > 0
+          - balsa_queue_delayed_jobs > 0
           and balsa_queue_workers == 0
           unless balsa_queue_oldest_due_seconds == 0
           unless balsa_queue_paused == 1

@@ -1,3 +1,4 @@
+import { formatCount } from "../common/event-text.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import { skippedText } from "../sim/checkers/check.ts";
@@ -249,11 +250,6 @@ function longestWithoutAck({ appends }: RunRecord, startedMs: number, endedMs: n
     before = Math.max(before, timeMs);
   }
   return Math.round(longest);
-}
-
-/** Formats `1757680` as `1 757 680`. */
-function formatCount(value: number): string {
-  return value.toLocaleString("en-US").replaceAll(",", " ");
 }
 
 function seconds(ms: number): string {

@@ -319,8 +319,7 @@ async function followMembers(
  * Asks one node for the members' addresses and adopts them. Returns whether the node has answered.
  */
 async function learnMembersAt(context: ClientContext, address: string): Promise<boolean> {
-  // A failure is ignored, because it is expected: an older node does not support this call, and a
-  // node that is down may never come back.
+  // A failure is ignored, because a node that is down may never come back.
   const members = await membersBy(context, address).catch(() => undefined);
   if (members !== undefined) context.endpoints.learned(members);
   return members !== undefined;

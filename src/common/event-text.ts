@@ -1,10 +1,21 @@
 import { type Fact, type FactsOf, REQUIRED_FACTS, type TraceEventName } from "./trace.ts";
 
-/** Formats a size, such as `512 B`, `98.0 kB`, `1.2 MB` or `72.5 GB`. */
+const SIZE_UNITS = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+
+/** Formats a size for people to read, rounded: `512 B`, `64 KiB` or `3.1 MiB`. */
 export function sizeText(bytes: number): string {
-  if (bytes < 1000) return `${bytes} B`;
-  if (bytes >= 1e9) return `${(bytes / 1e9).toFixed(1)} GB`;
-  return bytes < 1e6 ? `${(bytes / 1e3).toFixed(1)} kB` : `${(bytes / 1e6).toFixed(1)} MB`;
+  let size = bytes;
+  let unit = 0;
+  for (; size >= 1024 && unit < SIZE_UNITS.length - 1; unit++) size /= 1024;
+  return `${Number.isInteger(size) ? size : size.toFixed(1)} ${SIZE_UNITS[unit]}`;
+}
+
+/**
+ * Formats `1757680` as `1 757 680`. This is only for amounts. A number that names something, such
+ * as an offset, has no spaces, because users paste it.
+ */
+export function formatCount(value: number): string {
+  return String(value).replace(/\B(?=(\d{3})+$)/g, " ");
 }
 
 /** Joins names for a sentence: `n1`, `n1 and n2`, or `n1, n2 and n3`. */
@@ -183,8 +194,8 @@ export const EVENT_TEXTS: EventTexts = {
 };
 
 /**
- * Returns the text of a trace event, or undefined if it has none. An event from a file or from an
- * older node may lack a required field, and then has no text either.
+ * Returns the text of a trace event, or undefined if it has none. An event from an old recording
+ * may lack a required field, and then has no text either.
  */
 export function eventText(
   event: string,

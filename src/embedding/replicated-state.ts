@@ -159,7 +159,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const { cleanup } = await triggerSnapshot({ timeoutMs, signal: stopping });
     const logStart = (): number => node.defaultLog.status().logStartOffset;
     // The leader answers early if its state is large.
-    if (cleanup?.reason === STILL_SAVING.reason) {
+    if (cleanup.reason === STILL_SAVING.reason) {
       while (logStart() < end && clock.nowMs() <= endMs) {
         await sleep(scheduler, TRIM_POLL_MS, stopping);
       }
@@ -169,7 +169,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
     const { newest } = this.#saver;
     if (newest.offset >= end) return { ...newest };
     throw new LogError("UNAVAILABLE", "the leader of the default log has saved no state", {
-      hint: "it runs an earlier release or no state machine: upgrade it, or let another node lead",
+      hint: "it runs no state machine: let another node lead",
     });
   }
 

@@ -50,7 +50,7 @@ export interface ReplicatedStateOptions<Result> {
   readonly triggerSnapshot?: (options: {
     readonly timeoutMs: number;
     readonly signal: AbortSignal;
-  }) => Promise<{ readonly cleanup: { readonly reason: string } | null }>;
+  }) => Promise<{ readonly cleanup: { readonly reason: string } }>;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly random: Random;

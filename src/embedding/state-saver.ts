@@ -1,3 +1,4 @@
+import { DoublingDelay } from "../common/doubling-delay.ts";
 import type { LogRecord } from "../client/record.ts";
 import { TimeSlice } from "../client/time-slice.ts";
 import { Offset } from "../common/brand.ts";
@@ -55,7 +56,7 @@ export class StateSaver {
   #ended: Promise<void> = Promise.resolve();
   /** The callers that wait for the next snapshot. One that has begun may lack their records. */
   #request: Deferred<SavedState> | undefined;
-  #pauseMs = SAVE_AGAIN_MS.first;
+  readonly #pause = new DoublingDelay(SAVE_AGAIN_MS.first, SAVE_AGAIN_MS.longest);
   #cancelPause: Cancel | undefined;
   /** Whether `apply` is waiting for the last chunk of a snapshot. */
   holdsState = false;
@@ -86,7 +87,7 @@ export class StateSaver {
     this.#newest = { offset: covered, bytes };
     this.#bytesSinceSnapshot = this.#bytesUntilRetry = 0;
     this.#due = undefined;
-    this.#pauseMs = SAVE_AGAIN_MS.first;
+    this.#pause.reset();
     this.#endPause();
     embedded.savedTo = covered;
     embedded.savedBytes = bytes;
@@ -277,7 +278,7 @@ export class StateSaver {
 
   #pauseAfter({ code, message }: LogError, { incompleteBytes }: Attempt): void {
     const { embedded, node, scheduler, warn } = this.#context;
-    this.#cancelPause = scheduler.after(this.#pauseMs, () => {
+    this.#cancelPause = scheduler.after(this.#pause.currentMs, () => {
       this.#endPause();
       this.consider();
     });
@@ -285,7 +286,7 @@ export class StateSaver {
     const isLeading = node.defaultLog.recoveredReplica?.proposals.open === true;
     if (code === "NOT_LEADER" || (!isLeading && code !== "STORAGE_FULL")) return;
     this.#bytesUntilRetry = incompleteBytes;
-    this.#pauseMs = Math.min(2 * this.#pauseMs, SAVE_AGAIN_MS.longest);
+    this.#pause.next();
     if (embedded.saveFailure !== message) {
       warn(`${node.nodeId} could not save its state, so the default log keeps growing: ${message}`);
     }

@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { textOf } from "../common/text-decoder.ts";
 import { makeDurable } from "../common/system-durable-file.ts";
-import { shellWord } from "../cli/output/shell-path.ts";
+import { shellWord } from "../common/shell-word.ts";
 import { packagePath } from "../server/package-files.ts";
 import type { Assignment } from "./lab.ts";
 import { isOutdated, skeletonOf } from "./skeleton.ts";

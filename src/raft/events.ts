@@ -137,7 +137,7 @@ type TimingEvent =
 type RestEvent =
   /**
    * Allows this node, as leader, to stop sending heartbeats while the log is idle. The runtime
-   * posts this event once all members support that feature.
+   * posts this event for named logs, whose transport watches the nodes meanwhile.
    */
   | { readonly type: "restAllowed" }
   /** `peer` sends no more heartbeats, because its core has begun to rest. */

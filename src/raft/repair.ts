@@ -62,7 +62,7 @@ type EntryMissing = Extract<RaftEvent, { type: "entryMissing" }>;
 /**
  * Records that a voter does not have the corrupt entry. Once a voter from every possible majority
  * has reported this, each with the leader's term on its disk, the entry was never committed. It
- * never will be either, because these voters do not accept it from an older leader. The leader then
+ * never will be either, because these voters do not accept it from an earlier term. The leader then
  * truncates the entry and all entries after it.
  */
 export function recordMissing(state: RaftState, { peer, term, entry }: EntryMissing): void {

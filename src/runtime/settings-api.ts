@@ -3,8 +3,8 @@ export {
   areSameSettings,
   compacts,
   deletes,
+  KAFKA_TOPIC_CHANGES,
   type LogSettings,
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
 } from "../statemachine/settings.ts";
-export { KAFKA_TOPIC_CHANGES } from "./replica/cluster-versions.ts";

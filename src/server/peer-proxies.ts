@@ -14,7 +14,7 @@ export const PROXIES_VARIABLE = "BALSA_SUPERVISOR_PROXIES";
 /**
  * The loopback port at which that process announces changes of the file. A node sends its name as a
  * line. It then gets an empty line for each change, and returns it once it has switched its links.
- * The name does not begin with `BALSA_`, because earlier releases would warn of it.
+ * The name does not begin with `BALSA_`, because it is not a setting.
  */
 export const CHANGES_VARIABLE = "CHAOS_PROXY_CHANGES";
 

@@ -1,7 +1,6 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_CLEANUP_WAIT_MS } from "../common/limits.ts";
-import { isDefaultLog } from "../common/log-id.ts";
 import { sleep } from "../common/scope.ts";
 import { settingText } from "../runtime/config/quantity.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
@@ -155,17 +154,9 @@ export function snapshots({ log }: ServiceContext): Promise<admin.SnapshotsRespo
 }
 
 export async function readFile(
-  { node, log }: ServiceContext,
+  { log }: ServiceContext,
   request: admin.ReadFileRequest,
 ): Promise<admin.ReadFileResponse> {
-  const isUnaware = !request.knowsLogs && isDefaultLog(log);
-  if (isUnaware && (node.logs().length > 1 || (await node.catalogue.list("local")).length > 0)) {
-    throw new LogError(
-      "INVALID_ARGUMENT",
-      "the cluster has several logs, and this program would copy only one: use a newer Balsa",
-    );
-  }
-
   const file = fileOf(request);
   const piece = await log.replica().fileServer.read(file, request.position);
   return piece === undefined

@@ -54,10 +54,7 @@ export function addHandlers(server: Server, node: NodeService): void {
 /** A function that finds the log of a call from its `balsa-log-id` metadata. */
 type LogOfCall = (metadata: string | undefined) => Received<LogId>;
 
-/**
- * Refuses a log id on the services of the default log. An older node ignores the id, so a program
- * that relied on it would write to that node's default log.
- */
+/** Refuses a log id on the services of the default log, so that no call reaches the wrong log. */
 function defaultLog(metadata: string | undefined): Received<LogId> {
   if (metadata === undefined) return DEFAULT_LOG.id;
   return new LogError("INVALID_ARGUMENT", `this service takes no ${LOG_ID_KEY}`, {

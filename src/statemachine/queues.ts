@@ -116,12 +116,16 @@ export class QueueTable {
     return JOB_ROW_BYTES * this.openJobs + MAX_JOB_ERROR_BYTES * texts;
   }
 
+  get isFull(): boolean {
+    return this.#queues.size >= MAX_QUEUES;
+  }
+
   /**
    * Returns the largest `window` (the most jobs tracked at once) that a new queue can have, or 0 if
-   * the log has too many queues.
+   * the log is full. Entries before cluster version 9 reserve their windows from a common limit.
    */
   room(isUnreserved = false): number {
-    if (this.#queues.size >= MAX_QUEUES) return 0;
+    if (this.isFull) return 0;
     if (isUnreserved) return MAX_QUEUE_WINDOW;
     return this.all().reduce((room, { definition }) => room - definition.window, MAX_OPEN_JOBS);
   }

@@ -44,6 +44,13 @@ export function settingsFrom(valueOf: (setting: Setting) => unknown): LogSetting
  */
 export const DEFAULT_LOG_SETTINGS: LogSettings = settingsFrom((setting) => setting.default);
 
+/**
+ * The settings that a topic created by a Kafka client has on top of the node's defaults.
+ * Compaction always keeps the last record of such a topic, because Kafka clients that restore
+ * their state from a topic read until they get the record at the last offset.
+ */
+export const KAFKA_TOPIC_CHANGES: Partial<LogSettings> = { compactionKeepLastRecord: true };
+
 export function compacts({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): boolean {
   return cleanupPolicy !== "delete";
 }

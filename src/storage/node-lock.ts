@@ -4,6 +4,7 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { DoublingDelay } from "../common/doubling-delay.ts";
 import { InUseError } from "../common/errors.ts";
 import { codeOf, type DirectoryLock, ioError } from "./disk/file-system.ts";
 import { CLAIM_PREFIX, isClaim, join, LOCK_FILE } from "./disk/layout.ts";
@@ -89,14 +90,15 @@ export async function lockFolder(
 ): Promise<DirectoryLock> {
   const directory = folder.handle.path;
   const endMs = performance.now() + timeoutMs;
-  for (let pauseMs = POLL_MS; ; pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS)) {
+  const pause = new DoublingDelay(POLL_MS, MAX_PAUSE_MS);
+  for (;;) {
     try {
       return await folder.reach(directory, (at) => takeLock({ folder, directory, at }, isAlone));
     } catch (error) {
       if (!(error instanceof InUseError) || performance.now() >= endMs) throw error;
     }
     // The pause is random, so that processes which started together do not collide again.
-    await sleep(Math.max(1, Math.min(randomInt(pauseMs), endMs - performance.now())));
+    await sleep(Math.max(1, Math.min(randomInt(pause.next()), endMs - performance.now())));
   }
 }
 

@@ -1,6 +1,7 @@
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { shellWord } from "../common/shell-word.ts";
 import { LogError } from "../common/errors.ts";
 import type { Moment } from "../common/moments.ts";
 import {
@@ -196,8 +197,4 @@ export class TestRecorder {
       return `There is no replay, because it cannot be saved: ${(thrown as Error).message}`;
     }
   }
-}
-
-function shellWord(text: string): string {
-  return /^[\w./@:+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

@@ -220,7 +220,7 @@ function standingOf({ standing }: WireMeeting): MembershipStatus | undefined {
   return known.find((one) => STANDINGS[one] === standing);
 }
 
-/** Turns 0 into undefined, because a field that an older program does not send arrives as 0. */
+/** Turns 0 into undefined, because a field that is not sent arrives as 0. */
 export function unlessZero(value: number): number | undefined {
   return value === 0 ? undefined : value;
 }

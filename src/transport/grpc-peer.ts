@@ -122,7 +122,7 @@ export class GrpcPeer {
     this.#request(key, raftService().RequestVote, request, fromRequestVoteResponse);
   }
 
-  /** Ignores the result, because the peer answers with an election. Older peers lack this call. */
+  /** Ignores the result, because the peer answers with an election. */
   timeoutNow(request: Message & { type: "TimeoutNow" }): void {
     const coreKey = "timeoutNow";
     const answered = this.#ask(raftService().TimeoutNow, request, CALL_TIMEOUT_MS, { coreKey });

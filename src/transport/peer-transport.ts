@@ -14,7 +14,7 @@ export interface PeerIdentity {
   readonly incarnation: number;
   /**
    * A random id of the process. The incarnation is not enough, because a disk that was restored
-   * from a backup may use the same number twice. Older programs do not send this id.
+   * from a backup may use the same number twice.
    */
   readonly bootId?: string | undefined;
   /** The newest cluster version that the node's program supports. Undefined means the first. */
@@ -154,7 +154,7 @@ export interface FetchRequest {
 export type FetchAnswer =
   | { readonly kind: "have"; readonly frame: Uint8Array }
   /**
-   * `term` is the currentTerm on the peer's disk. The peer accepts no entries from older leaders.
+   * `term` is the currentTerm on the peer's disk. The peer accepts no entries of earlier terms.
    */
   | { readonly kind: "dontHave"; readonly term: Term }
   /** Without `isHeld` the peer may have deleted the entry; then it has a snapshot in its place. */

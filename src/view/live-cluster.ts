@@ -287,34 +287,28 @@ class WatchedNode {
 
   async #follow(signal: AbortSignal): Promise<void> {
     const channel = this.#connections.channel(this.node.address);
+
+    // A supervised node runs on this machine, so both have the same wall clock.
+    if (this.node.process !== undefined) {
+      const trace = await channel.unary("Trace", { afterSeq: this.#seq }, signal);
+      this.#clockZeroUs = trace.clockZeroUs;
+    }
+
     let isFirst = true;
-    try {
-      // A supervised node runs on this machine, so both have the same wall clock.
-      if (this.node.process !== undefined) {
-        const trace = await channel.unary("Trace", { afterSeq: this.#seq }, signal);
-        this.#clockZeroUs = trace.clockZeroUs;
-      }
+    for await (const status of channel.serverStream("Watch", { afterSeq: this.#seq }, signal)) {
+      // A node that was not watched for long may have restarted, and run for longer than before.
+      const unwatchedMs = isFirst ? systemClock.nowMs() - this.#uptimeHeardMs : 0;
+      const isNewRun = status.uptimeMs < Math.max(this.#uptimeMs, unwatchedMs);
+      isFirst = false;
+      this.#uptimeMs = status.uptimeMs;
+      this.#uptimeHeardMs = systemClock.nowMs();
 
-      for await (const status of channel.serverStream("Watch", { afterSeq: this.#seq }, signal)) {
-        // A node that was not watched for long may have restarted, and run for longer than before.
-        const unwatchedMs = isFirst ? systemClock.nowMs() - this.#uptimeHeardMs : 0;
-        const isNewRun = status.uptimeMs < Math.max(this.#uptimeMs, unwatchedMs);
-        isFirst = false;
-        this.#uptimeMs = status.uptimeMs;
-        this.#uptimeHeardMs = systemClock.nowMs();
-
-        // A restarted node counts its events from 1 again, so all of them must be requested.
-        if (isNewRun && this.#seq > 0) {
-          this.#seq = 0;
-          return;
-        }
-        this.#answered(status);
+      // A restarted node counts its events from 1 again, so all of them must be requested.
+      if (isNewRun && this.#seq > 0) {
+        this.#seq = 0;
+        return;
       }
-    } catch (thrown) {
-      // A node of an earlier release lacks the call `Watch`.
-      if (LogError.from(thrown).code !== "INVALID_ARGUMENT") throw thrown;
-      const { nodes } = await channel.unary("Status", { cluster: false }, signal);
-      if (nodes[0] !== undefined) this.#answered(nodes[0]);
+      this.#answered(status);
     }
   }
 

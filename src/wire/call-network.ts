@@ -35,8 +35,8 @@ export interface CallNetwork {
    */
   sinceCongested?(address?: string): number;
   /**
-   * Calls `listener` when a connected node says that the members have changed. Older nodes do not
-   * say it, and a proxy may not pass it on.
+   * Calls `listener` when a connected node says that the members have changed. A proxy may not
+   * pass that on.
    */
   onMembersChanged?(listener: (address: string) => void): void;
   /** Calls `listener` when no node can ever answer again, so that retries would be in vain. */

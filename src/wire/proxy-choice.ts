@@ -27,7 +27,7 @@ export function proxyOf(address: string, env = process.env): HttpProxy | undefin
 /** Whether `host` is reached directly, by the rules of curl or by those of grpc-js. */
 function isExcepted(host: string, env: NodeJS.ProcessEnv): boolean {
   const lowerCase = env["no_grpc_proxy"] || env["no_proxy"];
-  // For grpc-js any ending of the host counts, and programs of earlier releases may rely on that.
+  // For grpc-js any ending of the host counts, and other gRPC clients share these variables.
   if (lowerCase && lowerCase.split(",").some((ending) => host.endsWith(ending))) return true;
   const list = lowerCase || env["NO_PROXY"] || "";
   const covers = isIP(host) === 0 ? isInDomain : isInNetwork;

@@ -11,8 +11,5 @@ export const UNLIMITED_SETTINGS: ReadonlyMap<string, string> = new Map(
   ]),
 );
 
-/**
- * This value of `segment_records` removes the limit. An older leader would refuse the name in
- * `unlimited`, and so fail a program that only writes back the settings that it has read.
- */
+/** This value of `segment_records` removes the limit. */
 export const UNLIMITED_RECORDS = 0;

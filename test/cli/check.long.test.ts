@@ -153,11 +153,19 @@ it.each([
   expect(all.filter(isFault).map(({ name }) => name)).toEqual(faults);
 });
 
+/** The metrics of a certificate whose warnings begin 30 days before it expires. */
+function expiring(of: string, seconds: number): string {
+  return (
+    `balsa_certificate_expiry_seconds{of="${of}"} ${seconds}\n` +
+    `balsa_certificate_warning_seconds{of="${of}"} 2592000\n`
+  );
+}
+
 it.each([
   ["node", "`balsa certs renew n1`"],
   ["authority", "three steps"],
 ])("advises the renewal that helps when the certificate of the %s expires", (of, advice) => {
-  const n1 = `balsa_certificate_expiry_seconds{of="${of}"} 100`;
+  const n1 = expiring(of, 100);
   const findings = CHECKS["certificates"]?.(cluster({ metrics: { n1 } }));
   expect(findings).toMatchObject([{ fix: expect.stringContaining(advice) }]);
 });
@@ -332,7 +340,7 @@ describe("a check finds", () => {
     [
       "a certificate that expires within a month",
       "certificates",
-      cluster({ metrics: { n2: 'balsa_certificate_expiry_seconds{of="node"} 864000\n' } }),
+      cluster({ metrics: { n2: expiring("node", 864_000) } }),
       "warning: the certificate of n2 expires in 10d",
     ],
     [
@@ -354,7 +362,7 @@ describe("a check finds", () => {
     [
       "a certificate that has expired",
       "certificates",
-      cluster({ metrics: { n2: 'balsa_certificate_expiry_seconds{of="node"} -5\n' } }),
+      cluster({ metrics: { n2: expiring("node", -5) } }),
       "critical: the certificate of n2 has expired",
     ],
     [

@@ -60,7 +60,7 @@ describe("a log larger than its retention", () => {
   it("is listed with the reasons, and with a summary on stderr", async () => {
     const { stdout, stderr } = await single.balsa(["segments", "list"]);
     expect(stdout.toString()).toMatch(/^ *BASE +NEXT +RECORDS .* WHY +GOES +FILE\n/);
-    expect(stderr).toMatch(/^n1: \d+ segments, [\d.]+ kB, offsets \d+ to 1999\n/);
+    expect(stderr).toMatch(/^n1: \d+ segments, [\d.]+ KiB, offsets \d+ to 1999\n/);
     expect(stderr).toMatch(/\nsegment \d+ is kept: the newer segments are still .*KiB\)\n$/);
   });
 

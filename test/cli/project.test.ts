@@ -44,6 +44,11 @@ function save(name: string, text: string): void {
   writeFileSync(join(folder, name), text);
 }
 
+function saveClusterFile(directory: string, endpoints: readonly string[]): Promise<void> {
+  const file = { version: 1, supervisor: {}, endpoints } as unknown as ClusterFile;
+  return writeClusterFile(clusterFilePath(directory), file);
+}
+
 async function endpointsIn(subfolder: string, flag?: string): Promise<string> {
   vi.spyOn(process, "cwd").mockReturnValue(join(folder, subfolder));
   return (await resolveEndpoints(flag)).join();
@@ -91,8 +96,7 @@ describe("the endpoints of a command in a project", () => {
 
   it("are the supervisor's in a renamed project, but not in a copy", async () => {
     save("first/Procfile", LINE);
-    const file = { version: 1, supervisor: {}, endpoints: ["a:1"] } as unknown as ClusterFile;
-    await writeClusterFile(clusterFilePath(join(folder, "first")), file);
+    await saveClusterFile(join(folder, "first"), ["a:1"]);
     cpSync(join(folder, "first"), join(folder, "copy"), { recursive: true });
     renameSync(join(folder, "first"), join(folder, "renamed"));
     expect([await endpointsIn("copy"), await endpointsIn("renamed")]).toEqual([OWN, "a:1"]);
@@ -116,13 +120,13 @@ describe("the endpoints of a command in a project", () => {
 
   it("name this machine if the supervisor's nodes listen on all interfaces", async () => {
     const endpoints = ["0.0.0.0:8101"];
-    save("data/cluster.json", JSON.stringify({ version: 1, supervisor: {}, endpoints }));
+    await saveClusterFile(folder, endpoints);
     expect(await endpointsIn("src")).toBe(OWN);
   });
 
   it("come from the flag, the variable and the supervisor before the Procfile", async () => {
     save("Procfile", LINE);
-    save("data/cluster.json", JSON.stringify({ version: 1, supervisor: {}, endpoints: ["a:1"] }));
+    await saveClusterFile(folder, ["a:1"]);
     expect(await endpointsIn("src")).toBe("a:1");
     vi.stubEnv("BALSA_ENDPOINTS", "b:1");
     expect([await endpointsIn("src"), await endpointsIn("src", "c:1")]).toEqual(["b:1", "c:1"]);

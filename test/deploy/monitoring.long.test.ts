@@ -55,8 +55,6 @@ type Rule = Alert | { readonly record: string; readonly expr: string };
 const RULES = "deploy/prometheus/balsa.rules.yaml";
 
 const RULES_TEXT = readFileSync(RULES, "utf8");
-/** The commit of release 0.7.0. */
-const OLD_RELEASE = "bdace309";
 /** Most alerts wait for at most ten minutes. */
 const MINUTES = 16;
 
@@ -252,30 +250,6 @@ describe("the rules for Prometheus", () => {
   it("raise an alert if there is no target at all", () => {
     expectAlerts([{ title: "", scrapes: [new Map(), new Map()], alerts: ["NoLeader"] }], "cluster");
   });
-
-  it("work with nodes that do not count their voters yet", async () => {
-    const old = (text?: string) => text?.replace(/^balsa_raft_(spare_)?voters.*\n/gm, "");
-    const clusters = await recordAll(
-      IDLE,
-      "two nodes",
-      STOPPED,
-      "a voter is cut off",
-      "a learner is stopped",
-    );
-    const asOld = (scrape: Scrape) => new Map([...scrape].map(([node, text]) => [node, old(text)]));
-    expectAlerts(
-      clusters.map((one) => ({ ...one, scrapes: one.scrapes.map(asOld) })),
-      "cluster",
-    );
-  });
-
-  it.each([IDLE, "two voters and a learner", STOPPED, NO_MAJORITY])(
-    "of release 0.7.0 still work in this case: %s",
-    async (title) => {
-      const copy = execFileSync("git", ["show", `${OLD_RELEASE}:${RULES}`], { encoding: "utf8" });
-      expectAlerts([await record(title)], "cluster", copy);
-    },
-  );
 
   it("each say what is wrong, how bad it is, and what to do", () => {
     for (const { alert, labels, annotations } of rules) {

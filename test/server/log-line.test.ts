@@ -30,7 +30,7 @@ describe("a line of a node's log", () => {
     const place = { index: 7, file: "0.log", position: 88 };
     expect(text("entry.damaged", place)).toContain("CORRUPT: entry 7, 0.log at byte 88");
     expect(text("entry.repaired", { index: 7, from: "n2" })).toBe("entry 7 is repaired, from n2");
-    expect(text("disk.low", { freeBytes: 12e6 })).toContain("almost full (12.0 MB free)");
+    expect(text("disk.low", { freeBytes: 12e6 })).toContain("almost full (11.4 MiB free)");
     expect(text("peer.forgot", { peer: "n3", matchIndex: 9 })).toContain("n3 lost entries");
     expect(text("entry.discarded", { index: 7 })).toContain("gave up corrupt entry 7");
   });
@@ -61,7 +61,7 @@ describe("a line of a node's log", () => {
     const first = { ...line, ordinal: 1, segments: 2, totalBytes: 2e6 };
     expect(describeLine(first)).toBeUndefined();
     expect(describeLine({ ...first, ordinal: 2 })).toBe(
-      "deleted 2 segments (2.0 MB) up to entry 9, by compaction",
+      "deleted 2 segments (1.9 MiB) up to entry 9, by compaction",
     );
     expect(messageOf(first)).toBe("deleted segment 0.log, by compaction");
     expect(describeLine(line)).toBe(messageOf(first));
@@ -85,7 +85,7 @@ describe("a line of a node's log", () => {
     }
   });
 
-  it("is not printed if an older node has left out a required fact", () => {
+  it("is not printed if an old recording lacks a required fact", () => {
     expect(describeLine({ event: "key.changed" })).toBeUndefined();
   });
 

@@ -36,7 +36,7 @@ describe("a change back to the earlier settings of a topic", () => {
 });
 
 describe("a change that a node passes on to the leader", () => {
-  it("removes segment.records without a name that an older leader refuses", () => {
+  it("removes segment.records by its value, and not by its name", () => {
     const changes = { segmentRecords: undefined, retentionMs: undefined };
 
     const request = requestOf(changes);

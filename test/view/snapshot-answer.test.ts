@@ -29,7 +29,7 @@ describe("the answer to the button Snapshot", () => {
 
   it("says what a compaction has kept", () => {
     expect(answerTo({ ...THREE, reason: "compacted" })).toBe(
-      "n2 deleted 3 segments (2.3 kB) from the log, and kept the newest record of each key.",
+      "n2 deleted 3 segments (2.2 KiB) from the log, and kept the newest record of each key.",
     );
   });
 
@@ -48,9 +48,5 @@ describe("the answer to the button Snapshot", () => {
 
   it("uses the node's own words for a reason that it does not know", () => {
     expect(answerTo({ reason: "newer" })).toMatch(/, because the node says so\.$/);
-  });
-
-  it("claims nothing if the leader does not report what it deletes", () => {
-    expect(snapshotAnswer("default", { index: 13, offset: 6, cleanup: null })).toMatch(/older/);
   });
 });

@@ -19,8 +19,8 @@ import { InvalidValue, parseDurationMs } from "../../runtime/config/quantity.ts"
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { Failure, invalidValue } from "../failure.ts";
-import { sizeText } from "../../common/event-text.ts";
-import { pluralize, formatCount } from "../output/numbers.ts";
+import { formatCount, sizeText } from "../../common/event-text.ts";
+import { pluralize } from "../output/numbers.ts";
 import { parseKeyOffset } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";
 import { say } from "../output/terminal.ts";
@@ -469,8 +469,8 @@ class AppendProgress {
   }
 
   /**
-   * Returns a line such as `1 000 000 records, 98.0 MB in 3.2 s (312 500 records/s), offsets 0 to
-   * 999999`.
+   * Returns a line such as `1 000 000 records, 93.5 MiB in 3.2 s (312 500 records/s), offsets 0
+   * to 999999`.
    */
   line(): string {
     const { records, bytes, seconds, recordsPerSecond, firstOffset, lastOffset } = this.summary();

@@ -11,7 +11,7 @@ import type { Authority, IssuedCertificate, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
 import { Failure, EXIT, invalidValue } from "../failure.ts";
 import { printRows, write } from "../output/output.ts";
-import { shellWord } from "../output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import { say } from "../output/terminal.ts";
 import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 import { hideFromGit } from "../../server/git-ignore.ts";

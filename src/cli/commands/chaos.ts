@@ -11,7 +11,7 @@ import { badUsage, defineCommand, integer } from "../command.ts";
 import { EXIT, Failure, invalidValue, unknownVerdict } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
 import { printObject, printRows } from "../output/output.ts";
-import { shellWord } from "../output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import { procfileFlag } from "../supervisor/local-cluster.ts";
 import { say } from "../output/terminal.ts";
 import { requireProgram } from "../queues/find-program.ts";

@@ -13,7 +13,7 @@ import {
   integer,
   type OutputArguments,
 } from "../command.ts";
-import { EXIT, invalidValue } from "../failure.ts";
+import { invalidValue } from "../failure.ts";
 import { clockTime, describeLine, parseLogLine } from "../../server/log-line.ts";
 import { type OutputFormat, printObject, printRows, write } from "../output/output.ts";
 import {
@@ -329,24 +329,13 @@ export const restart = defineCommand({
  */
 function terminalRequester(): Requester {
   const interruption = new AbortController();
-  let hasProgress = false;
 
   onCtrlC(() => {
-    if (!hasProgress) {
-      say("interrupted; if the supervisor runs an earlier release, it finishes the restart");
-      process.exit(EXIT.interrupted);
-    }
     say("stopping; a node that is being restarted is started first");
     interruption.abort();
   });
 
-  return {
-    signal: interruption.signal,
-    progress(text) {
-      hasProgress = true;
-      say(text);
-    },
-  };
+  return { signal: interruption.signal, progress: say };
 }
 
 /** Sends a request to the supervisor and prints what it did. */

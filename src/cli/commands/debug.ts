@@ -5,7 +5,8 @@ import { gzipSync } from "node:zlib";
 import { makeDurable } from "../../common/system-durable-file.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef, sequenceOf } from "../../common/log-id.ts";
 import { isError } from "../../common/realms.ts";
-import { bytesText, parsePath } from "../../runtime/config/quantity.ts";
+import { parsePath } from "../../runtime/config/quantity.ts";
+import { sizeText } from "../../common/event-text.ts";
 import type { QueuesResponse } from "../../wire/messages/log-messages.ts";
 import type { Method } from "../../wire/method.ts";
 import { allSegments } from "../../wire/answers/segment-pages.ts";
@@ -68,7 +69,7 @@ export const bundle = defineCommand({
 
     const { missing } = files;
     const without = missing.length === 0 ? "" : `\nnot in it: ${missing.join("\nnot in it: ")}`;
-    const text = `wrote ${path}, ${bytesText(bytes.length)}, without records and secrets${without}`;
+    const text = `wrote ${path}, ${sizeText(bytes.length)}, without records and secrets${without}`;
     await printObject(writeOut, { path, bytes: bytes.length, missing }, text);
   },
 });

@@ -3,7 +3,6 @@ import { LogError } from "../../common/errors.ts";
 import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
 import type { LocateRequest, LocateResponse } from "../../wire/messages/log-messages.ts";
 import type { ReadUntil as Target } from "../../wire/read-from.ts";
-import { cannotExplain } from "../../wire/answers/scene-calls.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import {
   logAccess,
@@ -80,8 +79,7 @@ async function explainLookup(
     await withLog(args, (log) => readOne(log, target));
     return locate(args, { ...wanted, explain: true });
   });
-  if (location.offset === undefined) throw cannotExplain();
-  return { offset: location.offset, location };
+  return { offset: location.offset ?? wanted.offset, location };
 }
 
 function lookupText({ nodeId, steps }: LocateResponse): string {

@@ -1,4 +1,4 @@
-import { elapsedText } from "../../common/event-text.ts";
+import { elapsedText, formatCount } from "../../common/event-text.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import { throwIfLost } from "../../wire/answers/lost-log.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
@@ -15,7 +15,6 @@ import { requireReachable } from "../connection/reachability.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clockTime } from "../../server/log-line.ts";
-import { formatCount } from "../output/numbers.ts";
 import { printObject, printRows } from "../output/output.ts";
 import { askTraces } from "./trace.ts";
 

@@ -4,7 +4,7 @@ import { printable } from "../../common/printable.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
-import { formatCount } from "../output/numbers.ts";
+import { formatCount } from "../../common/event-text.ts";
 import { printObject } from "../output/output.ts";
 import { parseRate, rateText } from "../queues/rate.ts";
 

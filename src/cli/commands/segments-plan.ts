@@ -9,7 +9,7 @@ import {
 import { withLogFlag } from "../../common/log-hints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { chosenLog, logFlag, topicOption } from "../arguments/log-flag.ts";
-import { formatCount } from "../output/numbers.ts";
+import { formatCount, sizeText } from "../../common/event-text.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
@@ -83,35 +83,39 @@ function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
   const { writeBytesPerSecond: rate, recoveryMs, nodes, entryBytes } = input;
   const { segmentBytes, retentionBytes, retentionMs, atMost, atLeast, segments } = plan;
   const size = formatSize(segmentBytes);
-  const scan = `${UNSEALED_SEGMENTS} x ${size} / ${amount(SCAN_BYTES_PER_SECOND)}/s`;
+  const scan = `${UNSEALED_SEGMENTS} x ${size} / ${sizeText(SCAN_BYTES_PER_SECOND)}/s`;
 
   const rows: readonly (readonly [string, string, string])[] = [
-    ["segment.bytes", size, `the power of two at or below ${amount(atMost.bytes)}`],
-    ["  at most", amount(atMost.bytes), atMost.because],
-    ["  at least", amount(atLeast.bytes), atLeast.because],
+    ["segment.bytes", size, `the power of two at or below ${sizeText(atMost.bytes)}`],
+    ["  at most", sizeText(atMost.bytes), atMost.because],
+    ["  at least", sizeText(atLeast.bytes), atLeast.because],
     [
       "kept",
-      `${amount(retentionBytes)}, ${ageText(retentionMs)}`,
+      `${sizeText(retentionBytes)}, ${ageText(retentionMs)}`,
       "ms" in input.retention
-        ? `${amount(rate)}/s x ${ageText(retentionMs)}`
-        : `${amount(retentionBytes)} / ${amount(rate)}/s`,
+        ? `${sizeText(rate)}/s x ${ageText(retentionMs)}`
+        : `${sizeText(retentionBytes)} / ${sizeText(rate)}/s`,
     ],
-    ["segments", formatCount(segments), `${amount(retentionBytes)} / ${size}, and the active one`],
-    ["a roll every", ageText(plan.rollSeconds * 1000), `${size} / ${amount(rate)}/s`],
+    [
+      "segments",
+      formatCount(segments),
+      `${sizeText(retentionBytes)} / ${size}, and the active one`,
+    ],
+    ["a roll every", ageText(plan.rollSeconds * 1000), `${size} / ${sizeText(rate)}/s`],
     [
       "late by at most",
-      `${amount(plan.overshootBytes)}, ${ageText(plan.overshootMs)}`,
+      `${sizeText(plan.overshootBytes)}, ${ageText(plan.overshootMs)}`,
       "one segment: it is deleted as a whole",
     ],
     ["rescan at restart", ageText(plan.rescanMs), `${scan}, asked ${ageText(recoveryMs)}`],
     ["files on a node", formatCount(plan.filesPerNode), "a .log and an .index for each segment"],
     [
       "index on a node",
-      amount(plan.indexBytesPerNode),
-      `48 B for each entry of ${amount(entryBytes)} (--entry-bytes)`,
+      sizeText(plan.indexBytesPerNode),
+      `48 B for each entry of ${sizeText(entryBytes)} (--entry-bytes)`,
     ],
-    ["disk on a node", amount(plan.bytesPerNode), "kept, one segment more, indexes and footers"],
-    ["disk in all", amount(plan.bytesInAll), `x ${nodes} nodes`],
+    ["disk on a node", sizeText(plan.bytesPerNode), "kept, one segment more, indexes and footers"],
+    ["disk in all", sizeText(plan.bytesInAll), `x ${nodes} nodes`],
   ];
 
   const widths = [0, 1].map((at) => Math.max(...rows.map((row) => row[at]?.length ?? 0)));
@@ -127,13 +131,6 @@ function textOf(input: PlanInput, plan: SegmentPlan, ofLog: string): string {
   const apply = `balsa config set segment.bytes=${size} ${retention}${ofLog}`;
   const cost = "(the nodes then delete the records beyond that retention, for good)";
   return [...lines, "", `to apply it: ${apply}`, cost].join("\n");
-}
-
-function amount(bytes: number): string {
-  const units = ["B", "kB", "MB", "GB", "TB", "PB"];
-  let [size, unit] = [bytes, 0];
-  for (; size >= 1000 && unit < units.length - 1; unit++) size /= 1000;
-  return `${Number(size.toPrecision(3))} ${units[unit]}`;
 }
 
 /** The speed at which a restart checks an unsealed segment, as measured on two cores. */

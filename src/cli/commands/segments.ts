@@ -3,9 +3,9 @@ import { chosenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { sizeText } from "../../common/event-text.ts";
+import { formatCount, sizeText } from "../../common/event-text.ts";
 import { neededKeys } from "../directories/needed-keys.ts";
-import { pluralize, formatCount } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { type Column, printObject, printOfTopic, printRows } from "../output/output.ts";
 import {
   deletionText,
@@ -133,7 +133,7 @@ function sizeOf(
   return segments.reduce((sum, segment) => sum + (segment[which] ?? 0), 0);
 }
 
-/** Returns the stored size and the compression ratio, such as `6.1 MB (3.9 : 1)`. */
+/** Returns the stored size and the compression ratio, such as `6.1 MiB (3.9 : 1)`. */
 function ratioText(bytes: number, storedBytes: number): string {
   return `${sizeText(storedBytes)} (${(bytes / storedBytes).toFixed(1)} : 1)`;
 }

@@ -10,10 +10,10 @@ import { type LogCommandArguments, logFlags, withLog } from "../connection/clust
 import { defineCommand } from "../command.ts";
 import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
-import { sizeText } from "../../common/event-text.ts";
+import { formatCount, sizeText } from "../../common/event-text.ts";
 import { parsePath } from "../../runtime/config/quantity.ts";
 import { chosenLog, logFlag } from "../arguments/log-flag.ts";
-import { pluralize, formatCount, transferText } from "../output/numbers.ts";
+import { pluralize, transferText } from "../output/numbers.ts";
 import {
   printConclusion,
   printObject,

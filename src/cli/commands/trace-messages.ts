@@ -104,8 +104,7 @@ class WatchedNode {
   #connections: NodeConnections | undefined;
   #asking: Promise<void> | undefined;
   #recordingId: number | undefined;
-  /** At first this is beyond all events, so that a node of an earlier release sends none. */
-  #afterSeq = 2 ** 40;
+  #afterSeq = 0;
 
   constructor(node: MessageWatch["nodes"][number], watch: MessageWatch, printer: Printer) {
     this.name = node.nodeId;
@@ -139,12 +138,6 @@ class WatchedNode {
   }
 
   #take({ clockZeroUs, events, lastSeq = 0, recordingId }: TraceResponse): void {
-    if (recordingId === undefined) {
-      throw new LogError("INVALID_ARGUMENT", "its release is too old for --messages", {
-        hint: "upgrade the nodes, or leave out --messages to see their events",
-      });
-    }
-
     if (recordingId === this.#recordingId) {
       this.#printer.dropped += lastSeq - this.#afterSeq - events.length;
       if (this.failure !== undefined) say(`watching ${this.name} again`);

@@ -23,7 +23,7 @@ import { type ArgumentsOf, defineCommand, type OutputArguments } from "../comman
 import { invalidValue } from "../failure.ts";
 import { BEFORE_MS, findNodes } from "../page/live-page.ts";
 import { printRows, write } from "../output/output.ts";
-import { shellWord } from "../output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import { say } from "../output/terminal.ts";
 import { clockText, factsText } from "../output/trace-text.ts";
 import { onCtrlC } from "../stop-signals.ts";

@@ -9,7 +9,7 @@ import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { EXIT, invalidValue } from "../failure.ts";
 import { givenLog, type LogArguments } from "../arguments/log-flag.ts";
-import { shellWord } from "../output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import { say } from "../output/terminal.ts";
 
 /** One log of a data directory. */

@@ -10,7 +10,6 @@ import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
 import { askEveryLog } from "../connection/cluster-logs.ts";
-import { say } from "../output/terminal.ts";
 import { logsIn } from "./directory-logs.ts";
 import { stateIn } from "./directory-state.ts";
 import { isPath, segmentsIn, type SegmentView } from "./segment-view.ts";
@@ -72,15 +71,10 @@ function unreadable(what: string): LogError {
 function allOn(member: string | undefined, args: ClusterArguments): Promise<KeysOfLogs> {
   return withClient(args, async (client) => {
     const all: KeysOfLogs = new Map();
-    const oldNodes = new Set<string>();
     for (const { id, name } of await askEveryLog(args)) {
       const { admin } = id === DEFAULT_LOG.id ? client : client.log(exactName(name), { id });
       const answer = await admin.segments({ member, keys: true });
-      if (!answer.stateKeys) oldNodes.add(answer.nodeId);
       all.set(name, [...keysIn(answer.segments), ...(answer.stateKeys?.keyIds ?? [])]);
-    }
-    for (const nodeId of oldNodes) {
-      say(`warning: ${nodeId} lists only the keys of records: upgrade it before you remove a key`);
     }
     return all;
   });

@@ -1,5 +1,5 @@
 import { isFailure, whyDown } from "../../common/connection-failures.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { formatCount, joinNames } from "../../common/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
@@ -7,7 +7,6 @@ import { MAX_LAG_ENTRIES } from "../../runtime/observers/readiness.ts";
 import { isSuperseded, replaceOldCopy } from "../../wire/answers/superseded.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf, whyNoneIsElected } from "../connection/cluster-client.ts";
-import { formatCount } from "../output/numbers.ts";
 import {
   type Check,
   critical,
@@ -32,10 +31,7 @@ import { mayStop } from "./may-stop.ts";
 import { inEveryLog } from "./named-logs.ts";
 import { checkQueues } from "./queues.ts";
 
-const DAY_SECONDS = 86_400;
-/** The period of warnings for older nodes, which do not report one. */
-const EXPIRES_SOON_DAYS = 30;
-/** The last part of that period, in which an expiry is critical. */
+/** The last part of a certificate's warning period, in which its expiry is critical. */
 const EXPIRES_NOW_SHARE = 0.1;
 /**
  * Nodes try to reach each other only every ten seconds, so a restarted node gets this much time.
@@ -180,12 +176,11 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       const periods = page.get("balsa_certificate_warning_seconds") ?? [];
 
       return expiries.flatMap(({ labels: { of }, value }) => {
-        const period = periods.find(({ labels }) => labels["of"] === of)?.value;
-        const share = value / (period ?? EXPIRES_SOON_DAYS * DAY_SECONDS);
-        if (share > 1) return [];
+        const period = periods.find(({ labels }) => labels["of"] === of)?.value ?? 0;
+        if (value > period) return [];
 
         const when = value > 0 ? `expires in ${ageText(value * 1000)}` : "has expired";
-        const level = share > EXPIRES_NOW_SHARE ? warning : critical;
+        const level = value > EXPIRES_NOW_SHARE * period ? warning : critical;
         if (of === "authority") {
           return [level(`the authority of ${nodeId} ${when}`, RENEW_AUTHORITY)];
         }

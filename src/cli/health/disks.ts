@@ -1,10 +1,8 @@
-import { joinNames } from "../../common/event-text.ts";
+import { formatCount, joinNames, sizeText } from "../../common/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { bytesText } from "../../runtime/config/quantity.ts";
 import type { MetricSample } from "../../runtime/observers/metrics/metrics.ts";
 import { lacksInodes } from "../../storage/disk/reserve.ts";
-import { formatCount } from "../output/numbers.ts";
 import { critical, type Finding, warning } from "./finding.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";
 
@@ -42,7 +40,7 @@ function spaceFindings(nodeId: string, page: MetricsPage, isLow: boolean): reado
   const total = valueIn(page, "balsa_disk_total_bytes") ?? 0;
   // A node that is still waiting to join or form its cluster has not measured its free space yet.
   if (free === undefined) return [];
-  const room = `${nodeId} has ${bytesText(free)} left of ${bytesText(total)}`;
+  const room = `${nodeId} has ${sizeText(free)} left of ${sizeText(total)}`;
   if (isLow) {
     return [
       critical(
@@ -71,10 +69,10 @@ function sizesIn(page: MetricsPage): readonly MetricSample[] {
 function largestLogs(page: MetricsPage): string {
   const sizes = sizesIn(page);
   if (sizes.length === 0) return "";
-  const all = bytesText(sizes.reduce((sum, { value }) => sum + value, 0));
+  const all = sizeText(sizes.reduce((sum, { value }) => sum + value, 0));
   if (sizes.length === 1) return `; its log takes ${all}`;
   const largest = sizes
     .slice(0, LOGS_SHOWN)
-    .map(({ labels, value }) => `${labels["log"] ?? DEFAULT_LOG_NAME} (${bytesText(value)})`);
+    .map(({ labels, value }) => `${labels["log"] ?? DEFAULT_LOG_NAME} (${sizeText(value)})`);
   return `; its logs take ${all}, and the largest are ${joinNames(largest)}`;
 }

@@ -62,7 +62,7 @@ export function queuesIn(log: LogMetrics): readonly QueueMetrics[] {
   return [...queues.values()];
 }
 
-/** Asks only about queues that the metrics show, so a node of an earlier release is never asked. */
+/** Asks only about queues that the metrics show. */
 export async function askQueueFacts(
   log: LogMetrics,
   logId: LogId | undefined,

@@ -1,8 +1,7 @@
 import { LogError } from "../../common/errors.ts";
-import { elapsedText } from "../../common/event-text.ts";
+import { elapsedText, sizeText } from "../../common/event-text.ts";
 import { nameInCommand } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
-import { bytesText } from "../../runtime/config/quantity.ts";
 import type { QueueDetails, QueueStop } from "../../wire/answers/queue-info.ts";
 import { pluralize } from "../output/numbers.ts";
 import {
@@ -188,5 +187,5 @@ function growthOf(log: ClusterObservation): readonly Finding[] {
     "`balsa config set retention.ms=30d retention.keep.unprocessed=true` deletes older records " +
     "for good, also results, but waits for the queues and groups that read this log";
   if (bytes < LARGE_LOG_BYTES) return [{ level: "ok", what, fix }];
-  return [{ ...warning(`${what}; it has ${bytesText(bytes)}`, fix), cause: "large" }];
+  return [{ ...warning(`${what}; it has ${sizeText(bytes)}`, fix), cause: "large" }];
 }

@@ -1,8 +1,6 @@
-import { elapsedText } from "../../common/event-text.ts";
+import { elapsedText, formatCount, sizeText } from "../../common/event-text.ts";
 import type { ClusterMember } from "../../client/admin/members.ts";
-import { bytesText } from "../../runtime/config/quantity.ts";
 import { logsText } from "../health/named-logs.ts";
-import { formatCount } from "../output/numbers.ts";
 
 /**
  * Returns the note on a member: the progress and future role of a learner, or the rank of a
@@ -24,5 +22,5 @@ export function catchUpText(catchUp: NonNullable<ClusterMember["catchUp"]>): str
   if (close) return "up to date";
   const lacks = `lacks ${formatCount(missingEntries)} entries`;
   const left = remainingMs === undefined ? "" : `, ${elapsedText(remainingMs)} left`;
-  return `${lacks} (${bytesText(missingBytes)}), gets ${bytesText(bytesPerSecond)}/s${left}`;
+  return `${lacks} (${sizeText(missingBytes)}), gets ${sizeText(bytesPerSecond)}/s${left}`;
 }

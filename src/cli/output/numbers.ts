@@ -1,12 +1,7 @@
+import { formatCount } from "../../common/event-text.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
 
-/**
- * Formats `1757680` as `1 757 680`. This is only for amounts. A number that names something, such
- * as an offset, has no spaces, because users paste it.
- */
-export function formatCount(value: number): string {
-  return String(value).replace(/\B(?=(\d{3})+$)/g, " ");
-}
+export { formatCount };
 
 /** Formats a count with its noun, such as `1 file` or `1 200 files`. */
 export function pluralize(count: number, noun: string): string {

@@ -1,5 +1,6 @@
 import { accessSync, constants } from "node:fs";
 import { delimiter, join } from "node:path";
+import { shellWord } from "../../common/shell-word.ts";
 import { packagePath } from "../../server/package-files.ts";
 
 /** The folder with the command `balsa`. */
@@ -28,9 +29,4 @@ function hasBalsa(folder: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** Quotes `text` if necessary, so that a shell reads it as one word. */
-export function shellWord(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -11,8 +11,7 @@ export function triggeredText(snapshot: TriggeredSnapshot): string {
   if (index === 0) {
     return ofState[0] ?? "took no snapshot and freed nothing: the log holds no record";
   }
-  const lines = cleanup === null ? [NOT_REPORTED] : cleanupLines(cleanup);
-  return [...ofState, headline(snapshot), ...lines].join("\n");
+  return [...ofState, headline(snapshot), ...cleanupLines(cleanup)].join("\n");
 }
 
 function stateLines({ cleanup, state }: TriggeredSnapshot): readonly string[] {
@@ -22,20 +21,12 @@ function stateLines({ cleanup, state }: TriggeredSnapshot): readonly string[] {
         `and trimmed the records before offset ${state.offset}`,
     ];
   }
-  if (cleanup?.reason !== "embedded state") return [];
-  return [
-    `did NOT save the program's state: the leader ${cleanup.nodeId} runs an older Balsa, ` +
-      "or its program is still starting",
-  ];
+  if (cleanup.reason !== "embedded state") return [];
+  return [`did NOT save the program's state: the program of ${cleanup.nodeId} is still starting`];
 }
-
-const NOT_REPORTED =
-  "the leader runs an older Balsa, which does not report what it frees; " +
-  "`balsa segments list` shows what is kept, and why";
 
 function headline({ index, offset, cleanup }: TriggeredSnapshot): string {
   const range = `entries 1 to ${index} (the records before offset ${offset})`;
-  if (cleanup === null) return `asked for a snapshot that covers ${range}`;
   if (cleanup.snapshot === "taken") return `took a snapshot that covers ${range}`;
   if (cleanup.snapshot === "unchanged") {
     return `no record is new: the last snapshot already covers ${range}`;

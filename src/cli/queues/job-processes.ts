@@ -4,7 +4,7 @@ import { once } from "node:events";
 import type { Socket } from "node:net";
 import type { Readable, Writable } from "node:stream";
 import { MAX_BATCH_BYTES, MAX_JOB_ERROR_BYTES } from "../../common/limits.ts";
-import { bytesText } from "../../runtime/config/quantity.ts";
+import { sizeText } from "../../common/event-text.ts";
 import { invalidValue } from "../failure.ts";
 import { endGroup, RUN_VARIABLE } from "./end-group.ts";
 import { GuardProcess } from "./guard-process.ts";
@@ -211,7 +211,7 @@ function collect(stream: Readable, end: AbortController): Promise<Buffer> {
   stream.on("data", (chunk: Buffer) => {
     bytes += chunk.length;
     if (bytes <= MAX_BATCH_BYTES) chunks.push(chunk);
-    else end.abort(new Error(`the command has printed more than ${bytesText(MAX_BATCH_BYTES)}`));
+    else end.abort(new Error(`the command has printed more than ${sizeText(MAX_BATCH_BYTES)}`));
   });
   return new Promise((resolve) => stream.on("end", () => resolve(Buffer.concat(chunks))));
 }

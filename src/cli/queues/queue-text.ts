@@ -1,12 +1,12 @@
 // This file shows queues to people.
 import type { OpenJob, QueueDetails, QueueInfo, QueueStop } from "../../client/index.ts";
-import { elapsedText, joinNames } from "../../common/event-text.ts";
+import { elapsedText, formatCount, joinNames } from "../../common/event-text.ts";
 import { DEFAULT_QUEUE_WINDOW, MAX_QUEUE_WINDOW } from "../../common/limits.ts";
 import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/printable.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
 import { sourceText } from "../../wire/answers/group-position.ts";
-import { pluralize, formatCount } from "../output/numbers.ts";
+import { pluralize } from "../output/numbers.ts";
 import { asTable, type Column } from "../output/output.ts";
 import { rateText } from "./rate.ts";
 
@@ -102,7 +102,7 @@ function lagText({ lag, source }: QueueInfo): string {
   return source === "" || source === null ? "-" : formatCount(lag);
 }
 
-function noteOn({ delayed = 0, paused, rate, stopped, unconfirmed }: QueueInfo): string {
+function noteOn({ delayed, paused, rate, stopped, unconfirmed }: QueueInfo): string {
   const notes = [
     stopped && "stopped",
     paused && "paused",
@@ -194,16 +194,7 @@ export function queueText(queue: QueueDetails, showing: Showing): string {
 }
 
 function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [string, string])[] {
-  const {
-    delayed = 0,
-    oldestDueTimestamp,
-    parked,
-    rate,
-    running,
-    totals,
-    waiting,
-    workers,
-  } = queue;
+  const { delayed, oldestDueTimestamp, parked, rate, running, totals, waiting, workers } = queue;
 
   const open = [
     `${formatCount(running)} running`,

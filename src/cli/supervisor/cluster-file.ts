@@ -34,10 +34,8 @@ export interface ClusterFile {
   readonly supervisor: ProcessIdentity;
   /** Loopback port and secret of the supervisor's control channel. */
   readonly control: { readonly port: number; readonly token: string };
-  /** Whether proxies can cut the links between the nodes. Earlier releases omit this field. */
-  readonly proxies?: boolean;
-  /** Whether the nodes have failpoints. Earlier releases omit this field. */
-  readonly failpoints?: boolean;
+  /** Whether the nodes have failpoints. */
+  readonly failpoints: boolean;
   readonly startedAtMs: number;
   /** Client addresses of all nodes. */
   readonly endpoints: readonly string[];
@@ -71,14 +69,13 @@ function originOf(file: string): Origin {
 /** Returns undefined for a file that was copied from another folder, whose cluster it describes. */
 export function readClusterFile(path: string): ClusterFile | undefined {
   try {
-    const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile & { origin?: Origin };
+    const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile & { origin: Origin };
     const here = originOf(path);
-    // Earlier releases omit the origin.
-    const { origin = here } = file;
+    const { origin } = file;
     const isOwn = origin.path === here.path || origin.inode === here.inode;
     return file.version === 1 && isOwn ? file : undefined;
   } catch {
-    // There is no file.
+    // There is no file, or it belongs to another program.
     return undefined;
   }
 }

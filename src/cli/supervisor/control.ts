@@ -48,8 +48,6 @@ export interface ControlRequest {
   readonly at?: MomentRequest | undefined;
   /** For a restart, whether each node waits until the one before has caught up. */
   readonly rolling?: boolean;
-  /** Whether the command reads lines of progress before the answer. Earlier releases do not. */
-  readonly wantsProgress?: boolean;
 }
 
 export interface MomentRequest {
@@ -127,9 +125,7 @@ export async function serveControl(token: string, handle: Handler): Promise<Cont
 
       socket.once("close", () => interruption.abort());
       const progress = (text: string): void => {
-        if (request.wantsProgress === true && socket.writable) {
-          socket.write(`${JSON.stringify({ progress: text })}\n`);
-        }
+        if (socket.writable) socket.write(`${JSON.stringify({ progress: text })}\n`);
       };
       void replyTo(request, handle, { signal: interruption.signal, progress }).then((reply) =>
         socket.end(`${JSON.stringify(reply)}\n`),
@@ -164,7 +160,7 @@ export async function askSupervisor(
 ): Promise<ControlAnswer | undefined> {
   const reply = await new Promise<Reply | undefined>((resolve) => {
     const socket = connect(file.control.port, "127.0.0.1");
-    const sent = { ...request, wantsProgress: requester !== undefined, token: file.control.token };
+    const sent = { ...request, token: file.control.token };
     socket.write(`${JSON.stringify(sent)}\n`);
 
     const interrupt = (): void => void socket.write("interrupt\n");
@@ -253,8 +249,6 @@ export async function requireAnswer(
 ): Promise<ControlAnswer> {
   const file = readClusterFile(clusterFilePath(dirname(resolve(procfile))));
 
-  // Check that the supervisor (the process that runs the nodes) has failpoints enabled. A
-  // supervisor of an older release would ignore `at`, and kill the node at once.
   const lacksFailpoints = request.at !== undefined && file?.failpoints !== true;
   if (lacksFailpoints && (await findSupervisor(procfile)).kind === "running") {
     throw new Failure(

@@ -13,7 +13,7 @@ import { EXIT, Failure, reportOf } from "../failure.ts";
 import { configFlagsIn } from "../arguments/config-flags.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { packagePath, PROGRAM } from "../../server/package-files.ts";
-import { shellWord } from "../output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import type { NodeStart } from "./shell-line.ts";
 
 const DEFAULT_PROCFILE = "Procfile";

@@ -202,8 +202,7 @@ export class NodeActions {
     if (fixed !== undefined) {
       throw refusal(
         `${fixed.nodeId} cannot switch its links, so no node was isolated`,
-        "its line in the Procfile must pass the environment on; if it starts release 0.6.0, run " +
-          "`balsa cluster down`, and then `balsa cluster up --proxies`",
+        "its line in the Procfile must pass the environment on",
       );
     }
 

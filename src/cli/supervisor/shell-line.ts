@@ -3,7 +3,8 @@ import { delimiter, dirname, resolve } from "node:path";
 import { promisify } from "node:util";
 import { type Command, forEachChild, parse, type SyntaxNode, type Word } from "unbash";
 import { InvalidValue } from "../../runtime/config/quantity.ts";
-import { BIN, shellWord } from "../output/shell-path.ts";
+import { BIN } from "../output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import { checkSyntax, shellErrorIn } from "./bash-syntax.ts";
 import { mentionsNode } from "../connection/project.ts";
 

@@ -378,7 +378,6 @@ export class Supervisor {
         version: 1,
         supervisor: await this.#identity,
         control: { port: this.#control.port, token: this.#token },
-        proxies: this.#tools.network !== undefined,
         failpoints: this.#tools.failpoints !== undefined,
         startedAtMs: this.#startedAtMs,
         endpoints: this.#endpoints(),

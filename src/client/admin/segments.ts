@@ -23,11 +23,8 @@ export type CheckpointInfo = WireCheckpoint;
 /** A snapshot that the member is sending or receiving. */
 export type SnapshotTransfer = WireTransfer;
 
-/**
- * The result of `triggerSnapshot`. `cleanup` is null if the leader runs a release that does not
- * report it.
- */
-export type TriggeredSnapshot = TriggerSnapshotResponse;
+/** The result of `triggerSnapshot`. */
+export type TriggeredSnapshot = TriggerSnapshotResponse & { readonly cleanup: SnapshotCleanup };
 
 /** What a snapshot has freed on the leader's disk, and why it has freed no more. */
 export type SnapshotCleanup = WireSnapshotCleanup;
@@ -46,10 +43,11 @@ export async function triggerSnapshot(
   const timeoutMs = options?.timeoutMs ?? context.policy.maxElapsedMs;
   const waitMs = Math.min(Math.floor(timeoutMs / 2), MAX_CLEANUP_WAIT_MS);
   const answer = await callCluster(context, "change", "TriggerSnapshot", { waitMs }, options);
+  const snapshot = answer as TriggeredSnapshot;
   const { name } = context.binding;
-  if (answer.cleanup === null || name === DEFAULT_LOG_NAME) return answer;
-  const explanation = withLogFlag(answer.cleanup.explanation, name);
-  return { ...answer, cleanup: { ...answer.cleanup, explanation } };
+  if (name === DEFAULT_LOG_NAME) return snapshot;
+  const explanation = withLogFlag(snapshot.cleanup.explanation, name);
+  return { ...snapshot, cleanup: { ...snapshot.cleanup, explanation } };
 }
 
 export function checkOffset(offset: number): void {

@@ -66,7 +66,7 @@ export class ClusterBinding {
 
   /**
    * Returns a channel to the node at `address`. Each call carries the cluster id, which the node
-   * checks. Older nodes do not check it, so the client first asks a new connection for its cluster.
+   * checks. The client first asks a new address for its cluster, to learn the id.
    */
   async channel(address: string, signal: AbortSignal, logId?: LogId): Promise<Channel> {
     if (!this.#own.has(address)) {

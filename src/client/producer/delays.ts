@@ -134,8 +134,7 @@ export class DelayLimit {
    * Checks that retention would not delete a job before it starts at `runAtMs`. The retention time
    * is always fetched again, because the user may just have changed it.
    * @param isWaiting returns whether the caller still waits; a failed request is retried only then
-   * @throws LogError INVALID_ARGUMENT if the cluster is too old to delay jobs, or if the job would
-   *   be deleted before its time
+   * @throws LogError INVALID_ARGUMENT if the job would be deleted before its time
    */
   async check(runAtMs: number, isWaiting: () => boolean): Promise<void> {
     const { binding, clock, closing, policy } = this.#context;

@@ -5,8 +5,8 @@ import type { TailResponse } from "../../wire/messages/log-messages.ts";
 /** The memory that a message uses besides its records. */
 const MESSAGE_OVERHEAD_BYTES = 256;
 /**
- * A tail that filters by key gets empty messages while other keys are written; an older node sends
- * one for each append. Buffering more than this many costs more than reopening the stream.
+ * A tail that filters by key gets empty messages while other keys are written. Buffering more than
+ * this many costs more than reopening the stream.
  */
 const MAX_EMPTY_MESSAGES = 32;
 /** The longest time without a stream. It keeps the tail ahead of the log's retention. */

@@ -4,11 +4,14 @@ import { lossesOf } from "./outcomes.ts";
 import type { Counterexample, Runner } from "./runner.ts";
 import type { Crash, Step } from "./steps.ts";
 
-/** Shrinking is limited by processes and not by time, so every machine gets the same result. */
+/**
+ * How often shrinking may start the storage, after a crash too. The limit is a count and not a
+ * time, so that every machine gets the same result.
+ */
 const MAX_LIVES = 2500;
 const TEARS = 12;
 
-/** Returns fewer and smaller steps that break the same rule, with crashes that do little harm. */
+/** Returns fewer and smaller steps, with milder crashes, that still break the same rule. */
 export function shrink(runner: Runner, { broken, steps: found }: Counterexample): readonly Step[] {
   // An endless loop costs seconds of real time in each run.
   if (broken.rule === "Termination") return found;

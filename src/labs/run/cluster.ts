@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { type CallOptions, type ServiceError, status as CODES } from "@grpc/grpc-js";
 import { freePorts } from "../../chaos/free-ports.ts";
 import { EXIT, Failure } from "../../cli/failure.ts";
-import { shellWord } from "../../cli/output/shell-path.ts";
+import { shellWord } from "../../common/shell-word.ts";
 import { parseProcfile } from "../../cli/supervisor/local-cluster.ts";
 import { ManagedNode } from "../../cli/supervisor/managed-node.ts";
 import type { LogLine } from "../../server/log-line.ts";

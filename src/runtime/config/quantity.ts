@@ -208,17 +208,6 @@ export function settingText(value: string | Readonly<Record<string, string>>): s
     .join(",");
 }
 
-const SIZES = ["B", "KiB", "MiB", "GiB", "TiB"];
-
-/** Formats a size for people to read, rounded: `512 B`, `3.1 MiB`. */
-export function bytesText(bytes: number): string {
-  let size = bytes;
-  let unit = 0;
-  for (; size >= 1024 && unit < SIZES.length - 1; unit++) size /= 1024;
-  const text = Number.isInteger(size) ? String(size) : size.toFixed(1);
-  return `${text} ${SIZES[unit]}`;
-}
-
 /** Formats a duration in the largest unit that fits, rounded: `7d`, `3.5h`, `40ms`. */
 export function ageText(ms: number): string {
   for (const unit of LONG_UNITS) {

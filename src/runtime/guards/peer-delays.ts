@@ -18,10 +18,8 @@ export class PeerDelays {
     this.#clock = clock;
   }
 
-  /** @param lostPercent undefined if the peer runs an earlier release, which reports nothing */
-  heard(peer: NodeId, lostPercent: number | undefined): void {
-    if (lostPercent === undefined) this.#reports.delete(peer);
-    else this.#reports.set(peer, { atMs: this.#clock.nowMs(), lostShare: lostPercent / 100 });
+  heard(peer: NodeId, lostPercent = 0): void {
+    this.#reports.set(peer, { atMs: this.#clock.nowMs(), lostShare: lostPercent / 100 });
   }
 
   isLate(peer: NodeId): boolean {

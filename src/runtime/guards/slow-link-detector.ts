@@ -211,7 +211,7 @@ export class SlowLinkDetector {
 
   /**
    * Sends `linkProbe` to the peers, and resolves with the first `needed` answers, or with all that
-   * came in time. A peer that runs an earlier release sends no report, and maps to undefined.
+   * came in time. An answer without a report maps to undefined.
    */
   #ask(
     peers: readonly NodeId[],

@@ -6,7 +6,7 @@ import { areSameSettings, type LogSettings, settingsProblem } from "../../statem
 import type { ProposalQueue } from "./appends/proposals.ts";
 import { ownEntry } from "./appends/proposed-entries.ts";
 import { settingsRefusal } from "./features/state-machine/embedded-state.ts";
-import { settingsInForce } from "./cluster-versions.ts";
+import { settingsInForce } from "./settings-in-force.ts";
 import type { SiblingLog } from "./features/holds/consumers.ts";
 import { remoteStorageProblem } from "./features/remote-storage/remote-tier.ts";
 import type { SettingsApi } from "./replica-api.ts";

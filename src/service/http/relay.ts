@@ -89,7 +89,6 @@ export class Relay implements Disposable {
     }
 
     const passed = Object.entries(headers).filter(([name]) => !OWN_HEADERS.test(name));
-    // Without TLS, a leader of release 0.7 refuses the name of its peer host.
     if (tls === undefined) passed.push(["host", advertised ?? host]);
 
     this.#url = url;
@@ -145,8 +144,7 @@ export class Relay implements Disposable {
     const answer = await wait(this.#answer);
     const body = (await wait(json(answer))) as object;
     const status = answer.statusCode ?? 0;
-    // A node of release 0.7 that no longer leads redirects, but its location is not passed back.
-    if (NOT_ADMITTED.has(status) || status === 307) return { status: 503, retryAfter: "1", body };
+    if (NOT_ADMITTED.has(status)) return { status: 503, retryAfter: "1", body };
     return { status, retryAfter: answer.headers["retry-after"], body };
   }
 

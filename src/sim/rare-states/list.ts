@@ -145,7 +145,7 @@ const RARE_STATES = {
   "snapshot.received": "a node received and verified a snapshot",
   "snapshot.installed": "a snapshot was installed",
   "snapshot.installInterrupted": "a process ended with a snapshot received and not installed",
-  "snapshot.secondLeader": "a leader sent a snapshot after an older leader had sent a part of one",
+  "snapshot.secondLeader": "a leader sent a snapshot after its predecessor had sent a part of one",
   "snapshot.leaderLost": "a leader lost its leadership while it sent a snapshot",
   "snapshot.senderEnded": "a process ended while it sent a snapshot",
   "snapshot.refused": "a snapshot was refused or interrupted",

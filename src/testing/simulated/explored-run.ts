@@ -117,8 +117,8 @@ export class ExploredRun {
   }
 
   /**
-   * Decides whether a program that begins now does nothing. A test without external objects may be
-   * from an earlier release, and may not bear a run that fails, as with `expect.soft`.
+   * Decides whether a program that begins now does nothing. A test without external objects may
+   * not bear a run that fails, as with `expect.soft`.
    */
   skipsProgram(): boolean {
     this.hasSkipped ??= this.plan.skipsPrograms === true && this.externals.size > 0;

@@ -3,7 +3,7 @@ import { elapsedText } from "../../common/event-text.ts";
 import type { GroupActivity, GroupMemberInfo, GroupPosition } from "../../common/scene/scene.ts";
 import type { WireName } from "../messages/log-messages.ts";
 
-/** The range of offsets in the log that a group reads. Older nodes do not report the start. */
+/** The range of offsets in the log that a group reads. */
 export interface ReadRange {
   readonly logStartOffset?: number | undefined;
   readonly highWatermark: number;

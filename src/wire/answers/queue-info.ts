@@ -61,9 +61,9 @@ export interface QueueInfo {
   readonly parked: number;
   /**
    * The number of waiting jobs that are scheduled for a later time, or that are blocked by such a
-   * job with the same key. Undefined if the answer came from a node of an earlier release.
+   * job with the same key.
    */
-  readonly delayed?: number;
+  readonly delayed: number;
   /**
    * The earliest time at which a job that is still waiting became ready to run. Undefined if no
    * waiting job is known to be ready.
@@ -142,7 +142,7 @@ const NO_TOTALS: QueueTotals = {
 
 export function queueInfoOf(queue: WireQueue, answer: QueuesResponse): QueueInfo {
   const { hasSource, id, name, next, parked, running, source, trimmed, waiting, window } = queue;
-  const { delayed, oldestDueTimestamp, overBudget = false, paused = false, rate } = queue;
+  const { delayed = 0, oldestDueTimestamp, overBudget = false, paused = false, rate } = queue;
   const stopped = queueStopOf({
     isSourceDeleted: hasSource && source?.name === undefined,
     isRestored: source?.stopped === true,
@@ -165,7 +165,7 @@ export function queueInfoOf(queue: WireQueue, answer: QueuesResponse): QueueInfo
     running,
     waiting,
     parked,
-    ...(delayed !== undefined && { delayed }),
+    delayed,
     ...(oldestDueTimestamp !== undefined && { oldestDueTimestamp }),
     trimmed,
     ...(stopped !== undefined && { stopped }),

@@ -55,19 +55,11 @@ export async function findRecord(
 ): Promise<Pick<LookupRecord, "target" | "steps" | "found" | "error">> {
   try {
     const request = { ...locateRequestFor(target), explain: true };
-    const { steps, offset, index, timestamp } = await channel.unary("Locate", request, signal);
-    if (offset === undefined) throw cannotExplain();
+    const { steps, offset = 0, index, timestamp } = await channel.unary("Locate", request, signal);
     return { target, steps, found: { offset, index, timestamp } };
   } catch (thrown) {
     return { target, steps: [], error: LogError.from(thrown).message };
   }
-}
-
-/** The error for a node that answered without the steps of its lookup. */
-export function cannotExplain(): LogError {
-  return new LogError("INVALID_ARGUMENT", "this node is too old to explain a lookup", {
-    hint: "upgrade it, or ask another node",
-  });
 }
 
 function locateRequestFor(target: string): { offset: number; atTimestamp?: number } {

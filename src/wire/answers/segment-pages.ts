@@ -28,12 +28,12 @@ function byFirstIndex(one: Listed, other: Listed): number {
 
 /**
  * Returns the index at which the next page begins, or undefined if the list is complete. The next
- * page repeats the last segment, which may have changed by then. A node that does not support pages
- * sends the whole list every time.
+ * page repeats the last segment, which may have changed by then.
  */
 function nextFrom(page: readonly Listed[], fromIndex: number): number | undefined {
   if (page.length !== PAGE_SEGMENTS) return undefined;
   const last = Math.max(...page.map(({ firstIndex }) => firstIndex));
+  // A list that does not advance must end.
   return last > fromIndex ? last : undefined;
 }
 

@@ -48,36 +48,16 @@ export interface WireLogSettings {
   readonly remoteStorageEnable?: boolean | undefined;
   readonly localRetentionMs?: number | undefined;
   readonly localRetentionBytes?: number | undefined;
-  /**
-   * A node that supports this setting always includes it in its answers. An older node ignores the
-   * setting.
-   */
   readonly keyIndex?: boolean | undefined;
-  /**
-   * A node that supports this setting always includes it in its answers. An older node ignores the
-   * setting.
-   */
   readonly retentionKeepUnprocessed?: boolean | undefined;
-  /** An older node ignores this setting, and leaves it unset in its answers. */
   readonly maxCompactionLagMs?: number | undefined;
-  /**
-   * Either "CreateTime" or "LogAppendTime". An older node ignores this setting and
-   * `maxMessageBytes`. A node that knows both always includes `messageTimestampType` in its
-   * answers.
-   */
+  /** Either "CreateTime" or "LogAppendTime". */
   readonly messageTimestampType?: string | undefined;
   readonly maxMessageBytes?: number | undefined;
-  /**
-   * Whether compaction keeps the log's last record, even if it is an expired tombstone. A node that
-   * supports this setting always includes it in its answers. An older node ignores the setting.
-   */
+  /** Whether compaction keeps the log's last record, even if it is an expired tombstone. */
   readonly compactionKeepLastRecord?: boolean | undefined;
-  /**
-   * In a change, 0 removes the limit. An older node ignores this setting, also that value, but it
-   * refuses the name in `unlimited`.
-   */
+  /** In a change, 0 removes the limit. */
   readonly segmentRecords?: number | undefined;
-  /** An older node ignores this setting, and leaves it unset in its answers. */
   readonly compactionWindowMs?: number | undefined;
 }
 
@@ -113,10 +93,7 @@ export interface TriggerSnapshotResponse {
   readonly index: number;
   /** The offset after the last record in the snapshot. The log can be trimmed up to there. */
   readonly offset: number;
-  /**
-   * What the snapshot has freed on the leader's disk. Null if the leader runs an older release that
-   * does not report this.
-   */
+  /** What the snapshot has freed on the leader's disk. It is always set. */
   readonly cleanup: WireSnapshotCleanup | null;
   /** Set if the leader runs inside a program, and has saved that program's state for this call. */
   readonly state?: WireSavedState | null | undefined;
@@ -301,7 +278,7 @@ export interface SegmentsResponse {
   readonly highWatermark: number;
   /** The segments, oldest first. */
   readonly segments: readonly WireSegmentOutlook[];
-  /** Missing unless the request has asked for it, and from nodes of release 0.4.0 or earlier. */
+  /** Missing unless the request has asked for it. */
   readonly stateKeys?: WireStateKeys | null | undefined;
   /** True in the answer to a dry run, so that a caller can be sure that the node has done one. */
   readonly isDryRun?: boolean | undefined;
@@ -393,8 +370,8 @@ export interface ReadFileRequest {
   readonly sha256: string;
   readonly position: number;
   /**
-   * True if the caller knows that a cluster may have several logs. Such a cluster refuses other
-   * callers, so that no older program mistakes the default log for a whole backup.
+   * Only nodes up to release 0.11.0 read this. Unless it is true, they refuse to serve a backup of
+   * several logs.
    */
   readonly knowsLogs: boolean;
 }
@@ -409,7 +386,7 @@ export interface ReadFileResponse {
 export interface DiagnosticsRequest {
   /**
    * With 1 to 32 prefixes, only the metrics whose names begin with one of them are returned.
-   * Otherwise, and at a node of an earlier release, all metrics are returned.
+   * Otherwise all metrics are returned.
    */
   readonly metricPrefixes: readonly string[];
 }
@@ -450,15 +427,9 @@ export interface CreateLogRequest {
 
 export interface CreateLogResponse {
   readonly id: string;
-  /**
-   * The number of partitions. An older node leaves this unset, and always creates only one
-   * partition.
-   */
+  /** The number of partitions. */
   readonly partitions?: number | undefined;
-  /**
-   * The settings that the leader knows, such as "segment.records". It has ignored all others. An
-   * older node leaves this empty, and sets only the fields below.
-   */
+  /** The settings that the leader knows, such as "segment.records". It has ignored all others. */
   readonly knownSettings: readonly string[];
 }
 

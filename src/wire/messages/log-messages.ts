@@ -306,7 +306,7 @@ export interface NamesResponse {
   readonly highWatermark: number;
   /** No majority has confirmed this answer. Names may be missing, and positions may be old. */
   readonly unconfirmed?: boolean | undefined;
-  /** A group whose position is below this offset has lost records. Older nodes send 0. */
+  /** A group whose position is below this offset has lost records. */
   readonly logStartOffset?: number | undefined;
 }
 
@@ -326,7 +326,7 @@ export interface WireName {
   readonly usedTimestamp: number;
   /** This is set only for a group that reads another log. */
   readonly source: WireGroupSource | null;
-  /** Only the leader sets this, and only for a group. Older nodes never do. */
+  /** Only the leader sets this, and only for a group. */
   readonly activity?: WireGroupActivity | null | undefined;
 }
 
@@ -375,10 +375,7 @@ export interface SeekGroupRequest {
   readonly nextOffset: number;
   /** This has the same meaning as in JoinGroup. */
   readonly sourceId?: string | undefined;
-  /**
-   * Names a Kafka group of the default log. `group` must then be empty, so that an older node
-   * refuses the call.
-   */
+  /** Names a Kafka group of the default log. `group` must then be empty. */
   readonly kafkaGroup?: string | undefined;
   /** Unless this is true, the call is refused if the group does not exist. */
   readonly create?: boolean | undefined;
@@ -460,7 +457,7 @@ export interface JoinQueue {
   /**
    * A random number up to 2^48, which becomes the id of a worker that has no worker_id yet. If the
    * QueueJoined answer is lost, the worker sends the same number again, and so keeps its assigned
-   * jobs. If this field is unset, the leader chooses the id, as older nodes always do.
+   * jobs. If this field is unset, the leader chooses the id.
    */
   readonly newWorkerId?: number | undefined;
   /** Each delay before another attempt is longer by a random share of up to this many percent. */
@@ -499,7 +496,6 @@ export interface JobOutcome {
   readonly letterOffset?: number | undefined;
   /**
    * With `error`: the job runs again after this delay, and the attempt does not count as a failure.
-   * A node before cluster version 9 ignores this field and give_up.
    */
   readonly retryAfterMs?: number | undefined;
   /** With `error`: the job has failed for good, however many attempts it has left. */
@@ -531,10 +527,7 @@ export interface QueueJoined {
   readonly workerId: number;
   /** If this node falls silent, a leader of a later term has replaced it. */
   readonly term: number;
-  /**
-   * True if the node supports the fields retry_after_ms, give_up and retry_jitter_percent. An older
-   * node ignores those fields, and leaves this one unset.
-   */
+  /** Always true. The client of release 0.11.0 reads it. */
   readonly knowsVerdicts?: boolean | undefined;
 }
 
@@ -767,7 +760,7 @@ export interface ReadRequest {
    * most, then it answers UNAVAILABLE.
    */
   readonly minHighWatermark?: number | undefined;
-  /** If this is above 0, the answer has at most this many records. An older node ignores it. */
+  /** If this is above 0, the answer has at most this many records. */
   readonly maxRecords?: number | undefined;
 }
 
@@ -782,7 +775,7 @@ export interface ReadResponse {
   readonly compactedTo: number;
   /**
    * The address at which a ReadStream answers such reads fastest, or empty for this node. It is
-   * unset without max_records, at an older node, and if the node does not know the address.
+   * unset without max_records, and if the node does not know the address.
    */
   readonly fastestAt?: string | undefined;
   /** This has the same meaning as in TailResponse. */
@@ -806,10 +799,7 @@ export interface TailRequest {
    * and no tombstones.
    */
   readonly newestOnly?: boolean | undefined;
-  /**
-   * If this is set, the node sends only records with exactly this key, tombstones included. An
-   * older node ignores it: see TailResponse.key_indexed.
-   */
+  /** If this is set, the node sends only records with exactly this key, tombstones included. */
   readonly key?: Uint8Array | undefined;
   /**
    * The offset at which the reader will end the call. While a tail that filters by key skips other
@@ -820,7 +810,7 @@ export interface TailRequest {
   readonly toOffset?: number | undefined;
   /**
    * If true, and from_offset is trimmed, the tail begins at the start of the log, which is the
-   * next_offset of its first message. A later trim still ends the call. An older node ignores this.
+   * next_offset of its first message. A later trim still ends the call.
    */
   readonly skipTrimmed?: boolean | undefined;
   /**
@@ -911,14 +901,13 @@ export interface OffsetsRequest {
   readonly atTimestamp?: number | undefined;
   /** This has the same meaning as in ReadRequest. */
   readonly minHighWatermark?: number | undefined;
-  /** Also search backwards for the newest records of a key. An older node ignores this. */
+  /** Also search backwards for the newest records of a key. */
   readonly lastOfKey?: LastOfKeyRequest | null | undefined;
-  /** Also return the current time. An older node ignores this. */
+  /** Also return the current time. */
   readonly withTime?: boolean | undefined;
   /**
    * Fail with OFFSET_TRIMMED if compaction may have dropped a tombstone that was stamped at or
-   * after at_timestamp, unless that time is known to precede the log's first record. An older node
-   * ignores this.
+   * after at_timestamp, unless that time is known to precede the log's first record.
    */
   readonly needsDeletions?: boolean | undefined;
   /** Also search backwards for the newest records, whatever their keys are. */
@@ -1260,7 +1249,7 @@ export interface TraceResponse {
    * events of several nodes to be sorted.
    */
   readonly clockZeroUs: number;
-  /** Identifies the recording of messages. It is missing if the node is too old to record them. */
+  /** Identifies the recording of messages. It is set if the request asks for messages. */
   readonly recordingId?: number | undefined;
   /** The sequence number of the newest message in that recording. */
   readonly lastSeq?: number | undefined;

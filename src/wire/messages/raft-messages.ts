@@ -33,7 +33,10 @@ export interface WireLogMessage {
   readonly wallMs?: number | undefined;
 }
 
-/** Most kinds name the message in `body`. */
+/**
+ * What is sent. A kind that is named after a message, such as APPEND_ENTRIES_REQUEST, has that
+ * message in `body`.
+ */
 export type WireKind =
   | "KIND_UNSPECIFIED"
   | "APPEND_ENTRIES_REQUEST"

@@ -3,7 +3,7 @@ import { decodeRecordBatch, type RecordHeader } from "./record-batch.ts";
 
 /**
  * Marks a piece: `<covered offset> <id> <piece>/<pieces>`. This grammar must never change, because
- * older nodes would take the piece for an ordinary record.
+ * stored pieces would then be taken for ordinary records.
  */
 export const STATE_HEADER = "balsa.state";
 const PLACE = /^(\d{1,15}) ([0-9a-f]{16}) (\d{1,9})\/(\d{1,9})$/;

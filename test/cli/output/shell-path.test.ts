@@ -4,7 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { pathCommand, shellWord } from "../../../src/cli/output/shell-path.ts";
+import { pathCommand } from "../../../src/cli/output/shell-path.ts";
+import { shellWord } from "../../../src/common/shell-word.ts";
 
 const BIN = fileURLToPath(new URL("../../../bin", import.meta.url));
 

@@ -1,9 +1,8 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { createServer, request as plainRequest } from "node:http";
+import { request as plainRequest } from "node:http";
 import { request as secureRequest } from "node:https";
-import type { AddressInfo } from "node:net";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { portOf } from "../../../src/common/address.ts";
 import { startHttp } from "../../../src/service/http/server.ts";
 import { TestAuthority } from "../../support/certificates.ts";
@@ -13,7 +12,7 @@ import { startFakeCluster } from "../../support/fake-cluster.ts";
 const BALANCER = "[::1]";
 
 /** Starts a leader and a follower, which believe that their HTTP ports listen on all addresses. */
-async function serve(sharesPort: boolean, authority?: TestAuthority, leaderPort?: number) {
+async function serve(sharesPort: boolean, authority?: TestAuthority) {
   const cluster = await startFakeCluster(2);
   const ports = [];
   for (const [at, { log }] of cluster.services.entries()) {
@@ -22,7 +21,7 @@ async function serve(sharesPort: boolean, authority?: TestAuthority, leaderPort?
     ports.push(await startHttp(log, "127.0.0.1:0", { tls }));
     node.addresses.set(node.nodeId, `${BALANCER}:${17101 + at}`);
     node.peerAddresses.set("n1", "127.0.0.1:7201").set("n2", "n2.example:7201");
-    const address = `0.0.0.0:${leaderPort ?? portOf(ports[sharesPort ? 0 : at].address)}`;
+    const address = `0.0.0.0:${portOf(ports[sharesPort ? 0 : at].address)}`;
     Object.defineProperty(log.context.http, "address", { get: () => address, set() {} });
   }
 
@@ -59,21 +58,6 @@ describe("An append to a follower behind a balancer", () => {
     expect(await served.post("127.0.0.1", "?format=objects")).toBe(200);
     expect(await served.post(`${BALANCER}:17302`)).toBe(200);
     expect(served.cluster.node("n1").nextOffset).toBe(2);
-  });
-
-  it.each([
-    ["is accepted by a leader of 0.7, which refuses the name of its peer host", 200, 200],
-    ["may be sent again if a node of 0.7 no longer leads", 307, 503],
-  ])("%s", async (_, answer, expected) => {
-    const old = createServer(({ headers: { host } }, response) => {
-      const isRefused = answer === 200 && !host?.startsWith(BALANCER);
-      response.writeHead(isRefused ? 403 : answer).end("{}");
-    });
-    await once(old.listen(0, "127.0.0.1"), "listening");
-    onTestFinished(() => void old.close());
-
-    await using served = await serve(true, undefined, (old.address() as AddressInfo).port);
-    expect(await served.post(BALANCER)).toBe(expected);
   });
 
   it("is passed on for a shipper if the leader's own port is not forwarded", async () => {

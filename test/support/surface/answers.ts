@@ -170,7 +170,6 @@ const ISOLATING = ["wait --for healthy --timeout 4m", "cluster isolate n3", "clu
 const FAILING = ["tail -n abc", "tail --no-such-flag", "get 999999", "verify ./nothing"];
 const SCENARIO =
   "summary: A pause\ncalm: 100ms\nfaults: [{ do: pause, node: follower, for: 100ms }]\n";
-const BAD_FLAGS = 128;
 const PROGRAM = "dist/bin/balsa.js";
 
 const REQUESTS = [
@@ -279,8 +278,6 @@ async function addJson(
     const words = line.replace(/ -- |$/, " --json$&").split(" ");
     const { code, stdout, stderr } = await balsa(words, { ...where, program: join(root, PROGRAM) });
     const fails = FAILING.includes(line);
-    // An earlier release lacks the command.
-    if (code === BAD_FLAGS && !fails) continue;
     if (fails) surface.add(`exit code of \`${line}\``, String(code));
     for (const value of valuesIn(fails ? stderr : stdout.toString())) {
       surface.addKeys(`json \`${line}\``, withoutChance(value));
@@ -316,8 +313,6 @@ async function addPages(
     const body = method === "POST" ? "six\n" : null;
     const response = await fetch(`http://${address}${path}`, { method, body });
     const text = await response.text();
-    // An earlier release lacks the route.
-    if (response.status === 404 || response.status === 405) continue;
     const [type = ""] = (response.headers.get("content-type") ?? "").split(";");
     surface.add(`route ${request}`, String(response.status), type);
     if (type.includes("json")) {

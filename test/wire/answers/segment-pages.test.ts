@@ -36,8 +36,6 @@ describe("the pages of one node's segments", () => {
   it.each([0, 1, 1999, 2000, 2001, 3999, 4000])("list each of %i segments once", async (count) => {
     const all = run(1, count);
     expect((await allSegments((page) => answer(pageOf(all, page)))).segments).toEqual(all);
-    // An older node ignores the request.
-    expect((await allSegments(() => answer(all))).segments).toEqual(all);
   });
 
   it("keep compacted segments first where the log still has their entries", async () => {

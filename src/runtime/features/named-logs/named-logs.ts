@@ -255,7 +255,10 @@ export class NamedLogs {
     return known.some((catalogue) => hasDeleted(catalogue, id) && !isDisplaced(catalogue, id));
   }
 
-  /** The catalogue shows this only until the log with the same number is deleted. */
+  /**
+   * Whether the cluster has lost the creation of this log, and has given its number to another one.
+   * The disk remembers that, because the catalogue shows it only until the other log is deleted.
+   */
   #isDisplaced(id: LogId): boolean {
     const { displaced = [] } = this.#directories.list;
     return displaced.includes(id) || isDisplaced(this.#catalogue, id);

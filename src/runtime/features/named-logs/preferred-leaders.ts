@@ -15,8 +15,7 @@ export function roundRobinVoter(turn: number, voters: readonly NodeId[]): readon
 
 /**
  * Encodes an operator's choice of leaders as a named log stores it. A single name is stored twice,
- * so that it is not mistaken for a result of `roundRobinVoter`. A separate field would not work:
- * older releases would drop it, but they pass this list on.
+ * so that it is not mistaken for a result of `roundRobinVoter`.
  */
 export function chosenLeaders(nodeIds: readonly NodeId[]): readonly NodeId[] {
   const names = [...new Set(nodeIds)];
@@ -39,7 +38,7 @@ export function nextPreferred(
   if (preferred.length === 0 && !isInTurn) return [];
 
   // The log's initial preference is not an operator's choice either. It can differ from the turn,
-  // because a restore counts turns differently and an earlier release never updated it.
+  // because a restore counts turns differently, and in old data it was never updated.
   const isChosen = !isInTurn && preferred.join() !== log.preferred.join();
   const staying = isChosen ? preferred.filter((nodeId) => membersOf(next).has(nodeId)) : [];
   return staying.length > 0 ? chosenLeaders(staying) : roundRobinVoter(turn, next.voters);

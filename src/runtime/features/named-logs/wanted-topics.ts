@@ -6,7 +6,7 @@ import { LogError } from "../../../common/errors.ts";
 import type { Handshake, WantedTopic } from "../../../transport/peer-transport.ts";
 import type { LocalLog } from "../../local-log.ts";
 import type { CatalogueApi } from "../../node-api.ts";
-import { KAFKA_TOPIC_CHANGES } from "../../replica/cluster-versions.ts";
+import { KAFKA_TOPIC_CHANGES } from "../../../statemachine/settings.ts";
 
 const ASK_TIMEOUT_MS = 2000;
 

@@ -3,7 +3,7 @@ import type { FrameBlock } from "../../../common/frame.ts";
 import type { Effect, EntryId } from "../../../raft/index.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
 import { withLongerSegments } from "../checkpoints/large-state.ts";
-import { settingsInForce } from "../cluster-versions.ts";
+import { settingsInForce } from "../settings-in-force.ts";
 import type { LeaderKey } from "../features/encryption/leader-key.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import type { Admission } from "./admission.ts";

@@ -11,7 +11,7 @@ import {
   trimRefusal,
 } from "../features/state-machine/embedded-state.ts";
 import { keysOf } from "../features/encryption/encryption.ts";
-import { settingsInForce } from "../cluster-versions.ts";
+import { settingsInForce } from "../settings-in-force.ts";
 import type { Unprocessed, VisibilityCheck } from "../features/holds/consumers.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import { stateKeys } from "../features/encryption/stored-texts.ts";

@@ -1,7 +1,8 @@
 import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
 import { type OffsetRange, rangeText } from "../../../storage/log-layout.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
-import { ageText, bytesText } from "../../config/quantity.ts";
+import { ageText } from "../../config/quantity.ts";
+import { sizeText } from "../../../common/event-text.ts";
 import {
   type VisibilityCheck,
   type Unprocessed,
@@ -153,7 +154,7 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
   const { settings } = input;
   const { bytes } = segment;
   if (segment.state === "active") {
-    const size = `${bytesText(bytes)} of ${bytesText(segmentLimit(settings))}`;
+    const size = `${sizeText(bytes)} of ${sizeText(segmentLimit(settings))}`;
     const limit = settings.segmentRecords;
     const records = `, ${segment.nextOffset - segment.baseOffset} of ${limit} records`;
     return ["active", `takes appends; ${size}${limit === undefined ? "" : records}`];
@@ -215,7 +216,7 @@ export function gapText(range: OffsetRange): string {
 }
 
 function heldBack({ settings }: RetentionStatusInput, { heldFor }: RetentionDecision): Why {
-  const limit = bytesText(MAX_HELD_BACK_SEGMENTS * segmentLimit(settings));
+  const limit = sizeText(MAX_HELD_BACK_SEGMENTS * segmentLimit(settings));
   return ["held back for a follower", `${heldFor} does not have it yet; ${limit} wait at most`];
 }
 
@@ -245,8 +246,8 @@ function nearestLimit(input: RetentionStatusInput, survey: Survey, segment: Segm
   if (retentionBytes === undefined) return "neither retention.ms nor retention.bytes is set";
   if (newer >= retentionBytes) return OLDER_FIRST;
 
-  const limit = `retention.bytes (${bytesText(retentionBytes)})`;
-  return `the newer segments are still ${bytesText(retentionBytes - newer)} short of ${limit}`;
+  const limit = `retention.bytes (${sizeText(retentionBytes)})`;
+  return `the newer segments are still ${sizeText(retentionBytes - newer)} short of ${limit}`;
 }
 
 function ageReason(
@@ -270,7 +271,7 @@ function untilSnapshot(input: RetentionStatusInput, { uncoveredBytes }: Survey):
   const { snapshotMaxRecordBytes, snapshotMaxIntervalMs } = input.settings;
   return (
     `it waits for the next snapshot, which is taken after ${ageText(snapshotMaxIntervalMs)} or ` +
-    `${bytesText(snapshotMaxRecordBytes)} (${bytesText(uncoveredBytes)} so far)`
+    `${sizeText(snapshotMaxRecordBytes)} (${sizeText(uncoveredBytes)} so far)`
   );
 }
 

@@ -127,8 +127,8 @@ export class LogTime {
   }
 
   /**
-   * Requests the time from the voters whose clocks are not known, because older versions send their
-   * time only in handshakes. A leader calls this at each periodic check.
+   * Requests the time from the voters whose clocks are not known. A leader calls this at each
+   * periodic check.
    */
   askOthers(): void {
     const { clock, members } = this.#context;

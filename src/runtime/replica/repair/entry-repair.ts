@@ -71,7 +71,7 @@ export class EntryRepair {
   async answer(request: FetchRequest): Promise<FetchAnswer> {
     const { directory, log } = this.#context;
     // The term is read before the log is searched. From this term on, the node refuses any entry
-    // that an older leader could still send.
+    // that a leader of an earlier term could still send.
     const term = directory.hardState.current.currentTerm;
     const possession = await log.possession(request);
     if (possession.kind === "dontHave") return { ...possession, term };

@@ -92,10 +92,6 @@ describe("the report of a triggered snapshot", () => {
     expect(report.text).toContain("took no snapshot");
   });
 
-  it("claims nothing for an older leader", () => {
-    expect(triggeredText({ index: 5, offset: 3, cleanup: null })).toContain("does not report");
-  });
-
   it("says if a leader inside a program has not saved the state", () => {
     const deleted = { deletedSegments: 0, deletedBytes: 0, compactedBytes: 0, freedBytes: 0 };
     const kept = { keptSegments: 1, keptBytes: 9, reason: "embedded state", explanation: "" };

@@ -5,7 +5,7 @@ import type { LogState } from "../../../../statemachine/log-state.ts";
 import { compacts, type LogSettings } from "../../../../statemachine/settings.ts";
 import type { SegmentStatus } from "../../../../storage/types.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
-import { settingsInForce } from "../../cluster-versions.ts";
+import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { Rolls } from "../../truncation/rolls.ts";
 import type { StoppedState } from "../state-machine/stopped-state.ts";

@@ -1,7 +1,7 @@
 import type { LogIndex } from "../../../../common/brand.ts";
 import type { SegmentStatus } from "../../../../storage/types.ts";
-import { bytesText } from "../../../config/quantity.ts";
-import { settingsInForce } from "../../cluster-versions.ts";
+import { sizeText } from "../../../../common/event-text.ts";
+import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { bytesOf, hasRecords, type RetentionDecision } from "../../truncation/retention.ts";
 
@@ -48,7 +48,7 @@ export class HeldSegments {
     // which queues and groups record their progress make the log larger too.
     if (!retentionKeepUnprocessed && bytes <= retentionBytes) return undefined;
     if (this.#context.clock.nowMs() < sinceMs + LASTING_HOLD_MS) return undefined;
-    return `retention keeps ${bytesText(bytes)} beyond its limits for unprocessed records`;
+    return `retention keeps ${sizeText(bytes)} beyond its limits for unprocessed records`;
   }
 
   note({ awaited }: RetentionDecision): void {

@@ -35,7 +35,7 @@ export class Rest {
     return this.#current !== undefined;
   }
 
-  /** Tells the core that it may rest, as soon as the cluster version allows that. */
+  /** Tells the core that it may rest, if the transport can watch the peers meanwhile. */
   allow(core: { post(event: RaftEvent): void }): void {
     const { transport } = this.#context;
     if (this.#isAllowed || transport.rest === undefined) return;

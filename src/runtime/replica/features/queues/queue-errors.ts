@@ -1,7 +1,7 @@
 import { LogError } from "../../../../common/errors.ts";
-import { MAX_OPEN_JOBS, MAX_QUEUE_WORKERS, MAX_QUEUES } from "../../../../common/limits.ts";
+import { MAX_QUEUE_WORKERS, MAX_QUEUES } from "../../../../common/limits.ts";
 import { nameInCommand } from "../../../../common/log-hints.ts";
-import type { Queue, QueueTable } from "../../../../statemachine/queues.ts";
+import type { Queue } from "../../../../statemachine/queues.ts";
 import type { WantedQueue } from "./queues-api.ts";
 
 export function deletedQueue(name: string): LogError {
@@ -39,26 +39,16 @@ function difference(
 
   const { window = queue.window } = wanted;
   if (wanted.id !== undefined) return undefined;
-  // The worker's `window` (the limit of unfinished jobs) must equal the queue's current window. Two
-  // other values are accepted too. One is the queue's original window, which running workers still
-  // send after an operator has changed it. The other is the smaller default of earlier releases.
+  // The worker's `window` (the limit of unfinished jobs) must equal the queue's current window, or
+  // its original one, which running workers still send after an operator has changed it.
   if (window === queue.window || window === settings.window) return undefined;
   return `has a window of ${settings.window}, not ${window}`;
 }
 
-export function noRoom(name: string, window: number, table: QueueTable): LogError {
-  const unused =
-    "delete a queue that `balsa queue list` shows, with its open jobs, or use another log";
-  if (table.all().length >= MAX_QUEUES) {
-    return new LogError("INVALID_ARGUMENT", `the log has ${MAX_QUEUES} queues already`, {
-      hint: unused,
-    });
-  }
-
-  const message =
-    `the queue "${name}" does not fit: its window is ${window}, and the other queues ` +
-    `leave ${table.room()} of the log's ${MAX_OPEN_JOBS} open jobs`;
-  return new LogError("INVALID_ARGUMENT", message, { hint: `give a smaller window, ${unused}` });
+export function tooManyQueues(): LogError {
+  return new LogError("INVALID_ARGUMENT", `the log has ${MAX_QUEUES} queues already`, {
+    hint: "delete a queue that `balsa queue list` shows, with its open jobs, or use another log",
+  });
 }
 
 export function tooManyWorkers(name: string): LogError {

@@ -12,11 +12,11 @@ import { ownEntry } from "../../appends/proposed-entries.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { LogOffsets } from "../../reads/read-api.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
-import { settingsInForce } from "../../cluster-versions.ts";
+import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { JobDispatcher, type JobDispatcherPorts } from "./job-dispatcher.ts";
 import { type JobSummary, JobSummaries } from "./job-summary.ts";
-import { deletedQueue, noRoom, optionsMismatch, replacedQueue } from "./queue-errors.ts";
+import { deletedQueue, optionsMismatch, replacedQueue, tooManyQueues } from "./queue-errors.ts";
 import { QueueTexts } from "../encryption/stored-texts.ts";
 import type {
   JoiningWorker,
@@ -192,8 +192,8 @@ export class Queues implements QueuesApi {
 
     const hash = hashOf(name);
     // This check may be outdated when the new entry is applied: another worker may have created the
-    // same queue, or the log may have reached its limits for queues. The entry is then ignored.
-    if (state.queues.find(hash) === undefined && window <= state.queues.room(true)) {
+    // same queue, or the log may have reached its limit of queues. The entry is then ignored.
+    if (state.queues.find(hash) === undefined && !state.queues.isFull) {
       const storedName = new QueueTexts(this.#context, hash).encrypt(name);
       const queue = { hash, name: storedName, source, byKey, window };
       const result = await this.#consumers.whileHeld([{ source, offset }], ([start = 0]) => {
@@ -206,7 +206,7 @@ export class Queues implements QueuesApi {
     }
 
     const created = state.queues.find(hash);
-    if (created === undefined) throw noRoom(name, window, state.queues);
+    if (created === undefined) throw tooManyQueues();
     return created;
   }
 

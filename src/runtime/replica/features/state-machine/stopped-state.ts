@@ -7,7 +7,7 @@ import { MarkFile } from "../../../../storage/disk/mark-file.ts";
 import { iterateFrames } from "../../../../wire/records/frame-records.ts";
 import { stateHeadersIn } from "../../../../wire/records/state-pieces.ts";
 import { deletesRecords } from "./embedded-state.ts";
-import { settingsInForce } from "../../cluster-versions.ts";
+import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 

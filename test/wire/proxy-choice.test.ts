@@ -37,7 +37,7 @@ describe("The exceptions from a proxy", () => {
     expect(isDirect("n1", { no_grpc_proxy: "n1", no_proxy: "n2" })).toBe(true);
   });
 
-  it.each(["rp.test", "other.test,"])("include the endings of release 0.6.0: %j", (list) => {
+  it.each(["rp.test", "other.test,"])("include any ending, as for grpc-js: %j", (list) => {
     expect(isDirect("corp.test", { no_proxy: list })).toBe(true);
     expect(isDirect("corp.test", { NO_PROXY: list })).toBe(false);
   });

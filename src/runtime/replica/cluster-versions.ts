@@ -1,7 +1,5 @@
 import type { ReplicaContext } from "./replica-context.ts";
 
-export { settingsInForce } from "./settings-in-force.ts";
-
 /** Stores and traces each new cluster version that the applied entries reach. */
 export class VersionFollower {
   readonly #context: ReplicaContext;

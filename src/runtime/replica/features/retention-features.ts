@@ -3,7 +3,7 @@ import { hasHolds } from "../../../statemachine/holds.ts";
 import { compacts, type LogSettings } from "../../../statemachine/settings.ts";
 import type { MaintenanceEntry, ProposalQueue } from "../appends/proposals.ts";
 import { isWorthCheckpoint, withLongerSegments } from "../checkpoints/large-state.ts";
-import { settingsInForce } from "../cluster-versions.ts";
+import { settingsInForce } from "../settings-in-force.ts";
 import { CommitAges } from "../guards/commit-ages.ts";
 import { emptiedTo, usesCompacted } from "../reads/log-parts.ts";
 import type { ReplicaContext } from "../replica-context.ts";

@@ -13,11 +13,7 @@ import {
 } from "./admin-requests.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 
-/**
- * Whether this node should forward topic changes to the controller (the default log's leader). It
- * should if another node is the controller, and if the cluster version is high enough to guarantee
- * that the controller understands every such change.
- */
+/** Whether another node is the controller (the default log's leader), which changes topics. */
 export function forwardsToController({ node }: KafkaContext): boolean {
   const leaderId = leaderIn(node.defaultLog.status()) ?? node.nodeId;
   return leaderId !== node.nodeId;

@@ -66,10 +66,7 @@ export interface ClusterIdentity {
 
 /** What a node records to recognise a disk that lost data, its own or another's. */
 export interface KnownDisks {
-  /**
-   * The cluster version, as far as this node has applied the log. Disks are compared from version 2
-   * on.
-   */
+  /** The cluster version, as far as this node has applied the log. */
   readonly clusterVersion: number;
   /** The disk mark of each other voter: what its disk is known to have held. */
   readonly marks: ReadonlyMap<NodeId, DiskMark>;

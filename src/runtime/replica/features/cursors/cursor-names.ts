@@ -41,7 +41,7 @@ export function checkKept(group: string, next: number, logStartOffset: number): 
 
 /**
  * Checks the name of a named producer or a consumer group.
- * @throws LogError if the name is empty or too long, or the cluster version lacks this `kind`
+ * @throws LogError if the name is empty or too long
  */
 export function checkName(kind: CursorKind, name: string): void {
   const bytes = Buffer.byteLength(name);

@@ -16,9 +16,6 @@ interface MemberLease {
   isDisconnected?: boolean;
 }
 
-/**
- * A log of cluster version 5 forgets unused names. This interval is much shorter than that time.
- */
 const RENEW_EVERY_MS = 86_400_000;
 
 type Context = Pick<ReplicaContext, "clock" | "scheduler">;
@@ -108,7 +105,7 @@ export class GroupCoordinator {
     };
   }
 
-  /** Marks the group as used, so that it does not expire while it is read and gets no records. */
+  /** Marks the group as used, so that it does not look abandoned while it gets no records. */
   #renew(nowMs: number): void {
     if (nowMs - this.#renewedMs < RENEW_EVERY_MS) return;
     this.#renewedMs = nowMs;

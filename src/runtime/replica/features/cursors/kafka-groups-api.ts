@@ -22,7 +22,7 @@ export interface KafkaPosition {
 export type CommitRefusal = "stopped" | "full" | "metadataFull";
 
 export interface CommitOptions {
-  /** The metadata to store with each offset. It is not stored if the cluster version is below 9. */
+  /** The metadata to store with each offset. */
   readonly metadata?: ReadonlyMap<LogId, string>;
   /**
    * Checks that the commit is still valid, and throws if it is not. It is called only if the commit

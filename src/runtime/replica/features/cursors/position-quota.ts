@@ -2,10 +2,7 @@ import type { LogId } from "../../../../common/log-id.ts";
 import { type CursorTable } from "../../../../statemachine/cursors.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
 
-/**
- * The maximum number of committed offsets (*positions*) of all Kafka groups together. Before
- * cluster version 9, the limit is `MAX_NAMES`.
- */
+/** The maximum number of committed offsets (*positions*) of all Kafka groups together. */
 export const MAX_KAFKA_POSITIONS = 16_384;
 /**
  * The limit on the total size of the group names and log names in all committed offsets of Kafka

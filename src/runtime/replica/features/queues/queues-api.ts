@@ -33,7 +33,6 @@ export interface QueuesApi {
   /**
    * Resolves with how long a delayed job can wait before retention may delete it, or with undefined
    * if there is no such limit.
-   * @throws LogError INVALID_ARGUMENT if the queues of this cluster version ignore delays
    */
   delayLimitMs(): Promise<number | undefined>;
   /**

@@ -15,7 +15,6 @@ import type { SpaceWait } from "./space-wait.ts";
  */
 export interface RoundInput extends Moment {
   readonly queue: Queue;
-  /** The log's cluster version, which decides what fields the queue's log entries may have. */
   /** The workers, beginning with the one that has waited longest for a job. */
   readonly workers: readonly JoinedWorker[];
   readonly health: WorkerHealth;

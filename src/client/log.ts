@@ -3,7 +3,7 @@ import { idIfNamed } from "../common/log-id.ts";
 import type { LogSettings } from "../common/log-settings.ts";
 import { type Admin, createAdmin } from "./admin/admin.ts";
 import { localSettings } from "./admin/settings.ts";
-import { checkProducerOptions } from "./producer/append-arguments.ts";
+import { CHANGE_CALL, checkProducerOptions } from "./producer/append-arguments.ts";
 import { PRODUCER_OPTIONS, type ProducerOptions } from "./producer/append-buffer.ts";
 import {
   CALL_OPTIONS,
@@ -29,13 +29,7 @@ import {
 import { type ReadCallOptions, RecordReader } from "./reading/read-records.ts";
 import type { Codec, LogRecord } from "./record.ts";
 import { type Tail, TailIterator } from "./reading/tail.ts";
-import {
-  CHANGE_CALL,
-  KeyValueView,
-  type View,
-  VIEW_OPTIONS,
-  type ViewOptions,
-} from "./reading/view.ts";
+import { KeyValueView, type View, VIEW_OPTIONS, type ViewOptions } from "./reading/view.ts";
 
 export interface LogOffsets {
   /** The first offset that can be read. */
@@ -177,15 +171,16 @@ export class LogHandle implements Log {
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V> {
     options ??= {};
     this.#check("view()", options, VIEW_OPTIONS);
+    refuseMissingKey(options);
     const newProducer = (codec: Codec<V>) => this.#producer({ codec }, CHANGE_CALL);
     return new KeyValueView<V>(this.#context, options, newProducer, this.#writers);
   }
 
   async offsets(options: CallOptions = {}): Promise<LogOffsets> {
     this.#check("offsets()", options, CALL_OPTIONS);
-    warnOfFurtherPartitions(this.#context, "concerns");
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const answer = await callCluster(this.#context, "read", "Offsets", request, options);
+    this.#context.binding.requireOnePartition(answer.partitions);
     recordLogEnd(this.#context, answer.highWatermark);
     return { logStartOffset: answer.logStartOffset, highWatermark: answer.highWatermark };
   }

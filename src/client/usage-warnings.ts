@@ -60,6 +60,10 @@ const MAX_NAME_LENGTH = 64;
 
 const LIMITS: ReadonlySet<string> = new Set(["signal", "timeoutMs"]);
 
+function hasOnlyLimits(names: AnyNames): boolean {
+  return Object.keys(names).every((name) => LIMITS.has(name));
+}
+
 /**
  * Checks options, since plain JavaScript has no compiler that would. It refuses a mistake that
  * would change the result, and warns once of each other mistake.
@@ -96,8 +100,7 @@ export class UsageWarnings {
       const advice = `Write { ${listOf(names)} }.`;
       // `isNew && { … }` means no options, and a lost time limit leaves the result as it is. The
       // call itself judges the value of a single option.
-      const onlyLimits = Object.keys(names).every((name) => LIMITS.has(name));
-      if (path === "" && given !== false && !onlyLimits) {
+      if (path === "" && given !== false && !hasOnlyLimits(names)) {
         throw invalid(`the options of ${call} are ${kindOf(given)}`, advice);
       }
       return this.report(call, path, () => `ignores ${kindOf(given)} as ${place}. ${advice}`);
@@ -339,6 +342,8 @@ function refuseMisplaced(
 ): void {
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name) || !DECISIVE.has(name)) continue;
+    // A program may give one object to all calls, and those without options handle no values.
+    if (name === "codec" && hasOnlyLimits(names)) continue;
     const advice = ELSEWHERE.find(([words]) => words.test(name))?.[1];
     throw invalid(`${call} has no option ${quoted([path + name])}`, advice ?? "");
   }

@@ -93,11 +93,11 @@ export function usesOnlyFirst(topic: string, partitions: number, use: PartitionU
   );
 }
 
-/** Returns the error for a read that names a topic, and would get only partition 0. */
+/** Returns the error for a call that names a topic, and would cover only partition 0. */
 export function needsPartition(topic: string, partitions: number): LogError {
   const last = partitionName(topic, partitions - 1);
   return invalid(
-    `the log ${topic} has ${partitions} partitions, and a reader gets only one`,
-    `read each by its own name: ${exactName(topic)} ${partitions === 2 ? "and" : "to"} ${last}`,
+    `the log ${topic} has ${partitions} partitions, and this would cover only one`,
+    `call each by its own name: ${exactName(topic)} ${partitions === 2 ? "and" : "to"} ${last}`,
   );
 }

@@ -101,7 +101,11 @@ export class StateAppends<Result> {
 
     try {
       log.setAwaitsCommit(true);
-      ({ offset } = await producer.append(record, { expect, timeoutMs, signal: stopping }));
+      ({ offset } = await producer.append(record, {
+        ...(expect && { expect }),
+        timeoutMs,
+        signal: stopping,
+      }));
       this.#unacknowledged--;
       this.#acknowledgedTo = Math.max(this.#acknowledgedTo, offset + 1);
       if (!this.#results.has(offset)) await progress.wait(offset + 1, endMs - clock.nowMs());

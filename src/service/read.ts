@@ -185,6 +185,8 @@ export async function offsets(
   const { logStartOffset, highWatermark, term } = ends;
 
   let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
+  const partitions = partitionsBeside(context);
+  if (partitions !== undefined) answer = { ...answer, partitions };
   if (request.withTime === true) answer = { ...answer, nowMs: queues.logTimeMs() };
   if (request.lastOfKey) {
     const { key, count, beforeOffset = highWatermark } = request.lastOfKey;

@@ -213,6 +213,10 @@ describe("HTTP", () => {
     expect(await refusal.text()).toContain("clicks@0 to clicks@2");
     const written = await fetch(urlOf("n2", "/logs/clicks/records"), { method: "POST", body: "a" });
     expect(written.headers.get("balsa-warning")).toContain("writes to only the first");
+    const guarded = urlOf("n2", "/logs/clicks/records?expect-next-offset=1");
+    expect(await (await fetch(guarded, { method: "POST", body: "b" })).text()).toContain(
+      "clicks@0 to clicks@2",
+    );
     expect((await run("log delete clicks --yes")).code).toBe(0);
   });
 

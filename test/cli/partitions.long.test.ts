@@ -33,8 +33,10 @@ describe("a log with partitions, whose name begins with a dash", () => {
     expect(await run("log describe -- -t")).toMatch(/\n-t@2 +n1 +\d+ +0 +2 /);
   });
 
-  it("refuses a reader that names no partition", async () => {
-    for (const line of ["tail -e", "tail -o start -e", "tail -n 1 --group r", "get 0"]) {
+  it("refuses a command for one partition that names none", async () => {
+    const reads = ["tail -e", "tail -o start -e", "tail -n 1 --group r", "get 0", "producer list"];
+    const others = ["segments trim --before-offset 1 --yes", "group seek r --create --to 0"];
+    for (const line of [...reads, ...others, "wait --for offset=1"]) {
       expect(await run(`${line} --log=-t`, 3)).toContain("its own name: -t@0 to -t@2");
     }
     expect(await run("tail --log=-t@2 -e")).toBe("b\nc\n");
@@ -44,7 +46,8 @@ describe("a log with partitions, whose name begins with a dash", () => {
     await run("group seek g --create --kafka --topic=-t --to start");
     expect(await run("group list --log=-t")).toMatch(/\ng +0 +3 .* -t +kafka .* 3\n/);
     expect(await run("group seek g --kafka --to 1", 3)).toContain("an offset belongs to one");
-    expect(await run("group seek g --kafka --log=-t --to end")).toContain("only in the first");
+    expect(await run("group seek g --kafka --log=-t --to end", 3)).toContain("--log=-t@0 the");
+    await run("group seek g --kafka --log=-t@0 --to end");
     expect(JSON.parse(await run("group describe g --json"))).toMatchObject({
       lag: 2,
       partitions: [{ nextOffset: 1 }, { lag: 0 }, { source: "-t@2", lag: 2 }],
@@ -58,9 +61,7 @@ describe("a log with partitions, whose name begins with a dash", () => {
   });
 
   it("says when a command uses only partition 0, unless the command names it", async () => {
-    for (const line of ["status", "producer list", "leader prefer --none"]) {
-      expect(await run(`${line} --log=-t`)).toContain("only the first (-t@0)");
-    }
+    expect(await run("status --log=-t")).toContain("only the first (-t@0)");
     expect(await run("tail --log=-t@0 -e")).toBe("a\n");
     expect(await run("wait --for healthy --log=-t")).toMatch(/^healthy: [^\n]*\n$/);
   });

@@ -121,7 +121,7 @@ describe("read", () => {
     expect(await textOf(client.log("topic@0"), 0, 2)).toBe("first");
     await expect(topic.read(0)).rejects.toMatchObject({
       code: "INVALID_ARGUMENT",
-      hint: "read each by its own name: topic@0 and topic@1",
+      hint: "call each by its own name: topic@0 and topic@1",
     });
   });
 

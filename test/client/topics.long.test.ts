@@ -67,11 +67,11 @@ describe("The handle of a topic", () => {
     expect(await viewOf("people@1").get("u7")).toBeUndefined();
   });
 
-  it("deletes in one partition with a condition, or under the name of that one", async () => {
-    const { people, viewOf } = await started(2);
+  it("deletes in one partition under the name of that one", async () => {
+    const { viewOf } = await started(2);
     await viewOf("people@1").put("u7", "secret");
     const { offset } = await viewOf("people@0").put("u7", "secret");
-    await people.view().del("u7", { ifOffset: offset });
+    await viewOf("people@0").del("u7", { ifOffset: offset });
     await viewOf("people@0").del("u7");
     expect(await viewOf("people@1").get("u7")).toBe("secret");
   });
@@ -92,6 +92,7 @@ describe("The handle of a topic", () => {
   const first = (loop: AsyncIterable<unknown>) => loop[Symbol.asyncIterator]().next();
   const READS: readonly ((log: Log) => Promise<unknown>)[] = [
     (log) => log.read(0),
+    (log) => log.offsets(),
     (log) => log.read("end", 1, { backward: true }),
     (log) => first(log.tail({ to: "end" })),
     (log) => log.view().get("k"),
@@ -144,8 +145,42 @@ describe("The handle of a topic", () => {
     }
   });
 
-  it("warns in each call that uses only partition 0, unless that was named", async () => {
-    const { client } = await started(2);
+  it("refuses each call that would cover only partition 0, and changes nothing", async () => {
+    const { client, valuesIn, viewOf } = await started();
+    await viewOf("people@0").put("k", "v");
+    await viewOf("people@2").put("taken", "v");
+    const ofOne: readonly ((log: Log) => Promise<unknown>)[] = [
+      (log) => log.view().put("k", Buffer.from("w")),
+      (log) => log.view().del("none", { ifOffset: null }),
+      (log) => log.producer().append({ key: "taken", value: "w" }, { ifOffset: null }),
+      (log) => log.offsets(),
+      (log) => log.admin.names(),
+      (log) => log.admin.queues(),
+      (log) => log.admin.segments(),
+      (log) => log.admin.preferLeaders([]),
+      (log) => log.admin.seekGroup("g", "start", { kafka: true, create: true }),
+      (log) => log.admin.seekGroup("g", "start", { create: true }),
+      (log) => log.admin.forgetName("group", "g"),
+      (log) => log.admin.trim(1, { timeoutMs: 9000 }),
+    ];
+
+    for (const call of ofOne) {
+      // Only the second call knows the number of partitions from the start.
+      const log = client.log("people");
+      await expect(call(log), call.toString()).rejects.toMatchObject(REFUSAL);
+      await expect(call(log), call.toString()).rejects.toMatchObject(REFUSAL);
+    }
+    expect(await valuesIn("people@0")).toEqual(["v"]);
+    expect(await client.log("people@0").admin.names()).toMatchObject({ groups: [] });
+
+    await client.logs.create("single", { cleanupPolicy: "compact" });
+    for (const name of ["people@0", "single"]) {
+      for (const call of ofOne) await call(client.log(name));
+    }
+  });
+
+  it("appends to partition 0 with a warning, also beside a refused append", async () => {
+    const { client, valuesIn } = await started();
     using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
     const warns = async (log: string, call: (handle: Log) => Promise<unknown>) => {
       report.mockClear();
@@ -153,23 +188,18 @@ describe("The handle of a topic", () => {
       return report.mock.calls.some(([, mistake]) => mistake === "partitions");
     };
 
-    const ofOne: readonly ((log: Log) => Promise<unknown>)[] = [
-      (log) => log.producer().append({ key: "k", value: "v" }),
-      (log) => log.view().put("k", Buffer.from("v")),
-      (log) => log.view().del("none", { ifOffset: null }),
-      (log) => log.offsets(),
-      (log) => log.admin.segments(),
-      (log) => log.admin.preferLeaders([]),
-      (log) => log.admin.seekGroup("g", "start", { kafka: true, create: true }),
-    ];
+    const append = (log: Log) => {
+      const producer = log.producer();
+      const record = { key: "k", value: log.name };
+      return Promise.allSettled([
+        producer.append(record, { ifOffset: 9 }),
+        producer.append(record),
+      ]);
+    };
+    expect([await warns("people", append), await warns("people@0", append)]).toEqual([true, false]);
+    expect(await valuesIn("people@0")).toHaveLength(2);
 
-    for (const call of ofOne) {
-      expect([await warns("people", call), await warns("people@0", call)], call.toString()).toEqual(
-        [true, false],
-      );
-    }
-
-    const ofAll: typeof ofOne = [
+    const ofAll: readonly ((log: Log) => Promise<unknown>)[] = [
       (log) => log.view().del("k"),
       (log) => log.admin.roll(),
       (log) => log.admin.changeSettings({ segmentMs: 60_000 }),

@@ -50,6 +50,24 @@ const refusal = (message: string, hint: string) =>
   });
 
 describe("A key without a value", () => {
+  it.each([undefined, null])(
+    "is refused as a prefix, and as the whole condition: %s",
+    async (none) => {
+      const { client, cluster } = await start(true);
+      const [ofLog, ofView] = [js({ keyPrefix: none }), js({ prefix: none })];
+      const refused = (name: string) => refusal(`${name} is`, `leave ${name} out`);
+
+      expect(() => client.tail(ofLog)).toThrow(refused("keyPrefix"));
+      expect(() => client.group("g", ofLog)).toThrow(refused("keyPrefix"));
+      expect(() => client.view(ofView)).toThrow(refused("prefix"));
+      await expect(all(client.view().entries(ofView))).rejects.toThrow(refused("prefix"));
+
+      const claim = client.producer().append({ key: "k", value: "" }, js({ expect: none }));
+      await expect(claim).rejects.toThrow(refused("expect"));
+      expect(await cluster.read()).toEqual([]);
+    },
+  );
+
   it.each([{ key: undefined }, { key: null }, { key: undefined, keyPrefix: "a", prefix: "a" }])(
     "is refused by every reader: %o",
     async (given) => {
@@ -431,11 +449,22 @@ describe("An unknown option", () => {
     expect(await cluster.read()).toEqual([]);
   });
 
+  it("accepts a shared object with a codec in calls that handle no values", async () => {
+    const { client } = await start(true);
+    const shared = { codec: codecs.text, timeoutMs: 9000 };
+
+    const warnings = await warningsOf(async () => {
+      expect(await client.offsets(shared)).toMatchObject({ highWatermark: 0 });
+      expect(await client.read(0, 1, shared)).toEqual([]);
+    });
+    expect(warnings).toEqual([expect.stringContaining('ignores the option "codec"')]);
+  });
+
   it("gives no warning for anything that a program may validly pass", async () => {
     const { client } = await start(true);
     const warnings = await warningsOf(async () => {
       const ack = await client.view({ codec: codecs.text }).put("k", "v", { timeoutMs: 900 });
-      await client.producer().append({ key: "k", value: "" }, { expect: undefined });
+      await client.producer().append({ key: "k", value: "" }, { timeoutMs: undefined });
       await all(client.tail(js({ from: ack, to: "end", absent: undefined })));
       await client.admin.seekGroup("g", "end", { create: true });
       await client.admin.status(Object.create(null) as object);

@@ -37,7 +37,7 @@ function append(...changes: readonly string[]): Promise<unknown> {
 
 async function entries(of: View<string>, prefix?: string): Promise<readonly string[]> {
   const found: string[] = [];
-  for await (const [key, value, offset] of of.entries({ prefix })) {
+  for await (const [key, value, offset] of of.entries(prefix === undefined ? {} : { prefix })) {
     found.push(`${offset} ${key}=${value}`);
   }
   return found;

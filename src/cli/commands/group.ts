@@ -266,8 +266,11 @@ async function partitionsToSeek(
 
   const has = `${name} has ${all.length} partitions`;
   if (single !== undefined) {
-    say(`warning: ${has}, and the group moves only in the first; --topic=${name} means all`);
-    return [name];
+    throw invalidValue(
+      args.source === undefined ? "--log" : "--source",
+      `${has}, and the group would move only in the first`,
+      `--topic=${name} means all of them, and --log=${exactName(name)} the first`,
+    );
   }
   if (!isOffset) return all;
   throw invalidValue(
@@ -283,11 +286,10 @@ async function endOfSource(
   log: Log,
   { group, source }: { readonly group: string; readonly source?: string | undefined },
 ): Promise<number> {
-  const own = await log.offsets();
-  const name = source ?? (await log.admin.names()).groups.find((one) => one.name === group)?.source;
+  const own = client.log(exactName(log.name));
+  const name = source ?? (await own.admin.names()).groups.find((one) => one.name === group)?.source;
   // If the source is deleted or hidden, the seek itself reports the error.
-  return (typeof name === "string" && name !== "" ? await client.log(name).offsets() : own)
-    .highWatermark;
+  return (await (name ? client.log(exactName(name)) : own).offsets()).highWatermark;
 }
 
 export const remove = defineCommand({

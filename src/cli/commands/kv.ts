@@ -107,7 +107,7 @@ export const ls = defineCommand({
   ],
   async run(args) {
     exitWhenReaderLeaves();
-    const { prefix, values, writeOut } = args;
+    const { prefix = "", values, writeOut } = args;
     await withView(args, async (view) => {
       const print = new Printer(writeOut);
       for await (const [key, value, offset] of view.entries({ prefix })) {
@@ -136,7 +136,7 @@ export const watch = defineCommand({
   ],
   async run(args) {
     exitWhenReaderLeaves();
-    const { prefix, offset: start, count = Number.POSITIVE_INFINITY, writeOut } = args;
+    const { prefix = "", offset: start, count = Number.POSITIVE_INFINITY, writeOut } = args;
     const from = start !== undefined && "offset" in start ? start.offset : start;
     await withView(args, async (view) => {
       const print = new Printer(writeOut);

@@ -15,6 +15,7 @@ import {
   MIN_LEASE_MS,
   WORKER_DEFAULTS,
 } from "../../common/limits.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/printable.ts";
 import { formatDuration, InvalidValue, parseDurationMs } from "../../runtime/config/quantity.ts";
 import { JsonRecords } from "../../wire/records/json-records.ts";
@@ -212,7 +213,7 @@ export const work = defineCommand({
     }
 
     const timeout = args.timeout ?? parseDurationMs(logFlags.timeout.default);
-    const left = await withLog({ ...args, timeout }, (log) => {
+    const left = await withLog({ ...args, timeout }, (log, client) => {
       if (args.source === log.name) {
         throw invalidValue(
           "--source",
@@ -220,7 +221,10 @@ export const work = defineCommand({
           "leave it out, or name the log for the results with --log",
         );
       }
-      return workOn(log, [program, ...words], from, args);
+
+      // Results may go to partition 0 of a topic, whose queue --until-empty must then describe.
+      const own = args.source === undefined ? log : client.log(exactName(log.name));
+      return workOn(own, [program, ...words], from, args);
     });
     if (left !== undefined) reportLeftJobs(chosenLog(args), args.queue, left);
   },

@@ -2,6 +2,7 @@ import type { Admin, QueueInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_OPEN_JOBS } from "../../common/limits.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
+import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/printable.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
@@ -76,7 +77,7 @@ export const describe = defineCommand({
       const nowMs = Date.now();
       const wanted = all ? found.jobs : await notableJobs(log.admin, name, found, JOBS_SHOWN + 1);
       const keys = source
-        ? await readKeys(client.log(source), wanted)
+        ? await readKeys(client.log(exactName(source)), wanted)
         : new Map<number, Uint8Array>();
       const jobs = found.jobs.map(({ key: sent, ...job }) => {
         const key = sent ?? keys.get(job.offset);

@@ -201,7 +201,7 @@ async function printAsMember(
   };
 
   const { printGroup } = await import("../../client/groups/print-group.ts");
-  const keys = { ...(key !== undefined && { key }), keyPrefix };
+  const keys = { ...(key !== undefined && { key }), ...(keyPrefix !== undefined && { keyPrefix }) };
   const reading = { from, count, ...keys, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
   try {

@@ -130,6 +130,7 @@ async function look(
 ): Promise<Leading | string> {
   const { timeout: timeoutMs } = args;
   try {
+    const isOffset = typeof condition === "object" && "offset" in condition;
     const own = typeof condition === "string" ? inOnePartition(args) : args;
     const id = idIfNamed(await logIdOf(own));
     const nodes = await args.connection.askStatus(endpoints, timeoutMs, id);
@@ -151,7 +152,9 @@ async function look(
       retry,
       ...args.connection.identity(),
     });
-    const log = client.log(givenLog(own) ?? DEFAULT_LOG_NAME, { id });
+    const log = client.log(givenLog(isOffset ? own : inOnePartition(own)) ?? DEFAULT_LOG_NAME, {
+      id,
+    });
 
     // This is a linearizable read, which only a ready leader with a majority can answer.
     const { highWatermark } = await log.offsets().catch((thrown: unknown) => {
@@ -162,11 +165,7 @@ async function look(
       throw thrown;
     });
 
-    if (
-      typeof condition === "object" &&
-      "offset" in condition &&
-      highWatermark < condition.offset
-    ) {
+    if (isOffset && highWatermark < condition.offset) {
       return `the high watermark is ${highWatermark}`;
     }
     const unlike =
@@ -177,6 +176,8 @@ async function look(
 
     return { leader: leader.nodeId, term: leader.term, highWatermark };
   } catch (thrown) {
+    if (thrown instanceof LogError && thrown.code === "INVALID_ARGUMENT") throw thrown;
+
     // While a cluster starts, no node accepts connections.
     const isDown = thrown instanceof Failure && thrown.code === "UNAVAILABLE";
     if (thrown instanceof LogError || isDown) return thrown.message;

@@ -4,7 +4,8 @@ import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 
 /** The flags of `balsa tail` that select its records. */
-interface Selection extends Pick<TailOptions, "keyPrefix" | "onTrimmed"> {
+interface Selection extends Pick<TailOptions, "onTrimmed"> {
+  readonly keyPrefix?: string | undefined;
   readonly key?: string | undefined;
   readonly count?: number | undefined;
   readonly exitAtEnd?: boolean | undefined;
@@ -54,7 +55,7 @@ async function* batchesOf(
 ): AsyncGenerator<readonly LogRecord[]> {
   const consistency = fromNode === undefined ? "linearizable" : "local";
   const to = until !== undefined && "offset" in until ? until.offset : until;
-  const keys = { ...(key !== undefined && { key }), keyPrefix };
+  const keys = { ...(key !== undefined && { key }), ...(keyPrefix !== undefined && { keyPrefix }) };
   const options = { consistency, ...keys, onSkipped: reportSkipped, onTrimmed } as const;
 
   const isDefault = start === "default";

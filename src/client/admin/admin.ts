@@ -12,6 +12,7 @@ import {
 import {
   inAllPartitions,
   type OfTopic,
+  refuseWholeTopic,
   warnOfFurtherPartitions,
 } from "../topics/further-partitions.ts";
 import type { SegmentsRequest } from "../../wire/messages/admin-messages.ts";
@@ -182,51 +183,61 @@ const SIGNATURES: Signatures<Admin> = {
   ...QUEUE_SIGNATURES,
 };
 
-/**
- * The admin calls that {@link withPartitionWarnings} leaves alone. The other calls act only on
- * partition 0 of a topic, and must warn of that. The calls listed here either cover the whole topic
- * or cluster, or give the warning themselves.
- */
-const WITHOUT_PARTITION_WARNING: ReadonlySet<string> = new Set<keyof Admin>([
-  "settings",
-  "changeSettings",
-  "triggerSnapshot",
-  "roll",
-  "upgrade",
-  "addMember",
-  "updateMember",
-  "promoteMember",
-  "removeMember",
-  "replaceMember",
-  "seekGroup",
-  "forgetName",
-]);
+/** The calls that answer for one partition. */
+const READS_OF_ONE: readonly (keyof Admin)[] = [
+  "names",
+  "segments",
+  "snapshots",
+  "queues",
+  "describeQueue",
+];
 
-/**
- * Wraps the admin calls that act only on partition 0, so that they warn if the topic has more
- * partitions.
- */
-function withPartitionWarnings(context: ClientContext, admin: Admin): Admin {
+/** The calls that change one partition. `seekGroup` and `forgetName` check their log themselves. */
+const CHANGES_OF_ONE: readonly (keyof Admin)[] = [
+  "trim",
+  "preferLeaders",
+  "transferLeadership",
+  "retryJobs",
+  "dropJobs",
+  "redriveQueue",
+  "pauseQueue",
+  "resumeQueue",
+  "changeQueue",
+  "deleteQueue",
+];
+
+type Method = (...args: unknown[]) => Promise<unknown>;
+
+/** Makes the calls for one partition refuse the name of a topic that has several. */
+function withPartitionChecks(context: ClientContext, admin: Admin): Admin {
   if (!context.binding.meansTopic) return admin;
-  const warning = Object.entries(admin)
-    .filter(([name]) => !WITHOUT_PARTITION_WARNING.has(name))
-    .map(([name, method]: [string, (...args: unknown[]) => unknown]) => [
-      name,
-      (...args: unknown[]): unknown => {
-        warnOfFurtherPartitions(context, "concerns");
-        return method(...args);
-      },
-    ]);
-  return { ...admin, ...Object.fromEntries(warning) };
+
+  const checked: Record<string, Method> = {};
+  for (const name of READS_OF_ONE) {
+    // The call itself looks up the name, so it needs no majority only for this check.
+    checked[name] = async (...args) => {
+      const answer = await (admin[name] as Method)(...args);
+      context.binding.requireOnePartition();
+      return answer;
+    };
+  }
+
+  for (const name of CHANGES_OF_ONE) {
+    checked[name] = async (...args) => {
+      await refuseWholeTopic(context, args[SIGNATURES[name].length - 1] as CallOptions | undefined);
+      return (admin[name] as Method)(...args);
+    };
+  }
+  return { ...admin, ...checked };
 }
 
 export function createAdmin(context: ClientContext): Admin {
-  const unchecked = uncheckedAdmin(context);
-  const admin = withPartitionWarnings(context, {
-    ...withOneTimeout(context, unchecked, SIGNATURES),
+  const unlimited = withPartitionChecks(context, uncheckedAdmin(context));
+  const admin: Admin = {
+    ...withOneTimeout(context, unlimited, SIGNATURES),
     // There may be any number of dead letters, so this timeout limits each step.
-    redriveQueue: (name, options) => unchecked.redriveQueue(name, options),
-  });
+    redriveQueue: (name, options) => unlimited.redriveQueue(name, options),
+  };
   return context.mistakes?.checking("admin.", admin, SIGNATURES) ?? admin;
 }
 
@@ -234,6 +245,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
   const cluster = context.forLog(DEFAULT_LOG_NAME);
   return {
     async status(options) {
+      warnOfFurtherPartitions(context, "concerns");
       using scope = openScope(context, options ?? {});
       const within = { ...options, signal: scope.signal };
       const nodes = await bestStatus(context, scope.signal, () =>
@@ -254,6 +266,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
       ),
     upgrade: (options) => callCluster(cluster, "change", "Upgrade", {}, options),
     async members(options = {}) {
+      warnOfFurtherPartitions(context, "concerns");
       return (await callMember(context, "Members", {}, options)).members;
     },
     addMember: (member, options = {}) => {
@@ -280,7 +293,7 @@ function uncheckedAdmin(context: ClientContext): Admin {
     seekGroup: (group, from, options = {}) => seekGroup(context, group, from, options),
     async forgetName(kind, name, options) {
       const keeper = kind === "kafkaGroup" ? cluster : context;
-      warnOfFurtherPartitions(keeper, "concerns");
+      await refuseWholeTopic(keeper, options);
       const change = callCluster(keeper, "change", "ForgetName", { kind, name }, options);
       await unlessAlreadyApplied(change, async () => {
         const { names } = await confirmedNames(keeper, options ?? {});

@@ -5,7 +5,7 @@ import type { GroupActivity } from "../../common/scene/scene.ts";
 import { positionOf } from "../../wire/answers/group-position.ts";
 import { checkSeekIsGiven } from "../producer/append-arguments.ts";
 import { callCluster, type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
-import { warnOfFurtherPartitions } from "../topics/further-partitions.ts";
+import { refuseWholeTopic } from "../topics/further-partitions.ts";
 import { sourceContext, storedSource } from "../groups/group-source.ts";
 import { checkFrom, type From } from "../reading/read-options.ts";
 import { startOffset } from "../reading/positions.ts";
@@ -90,7 +90,7 @@ export async function seekGroup(
   if (options.kafka === true) return seekKafkaGroup(context, group, from, options);
 
   const seekIn = async (source: ClientContext): Promise<number> => {
-    warnOfFurtherPartitions(source, "concerns");
+    await refuseWholeTopic(source, options);
     const sourceId = source === context ? undefined : await logIdOf(source, options);
     const nextOffset = await startOffset(source, from, options);
     const request = { group, nextOffset, sourceId, create: options.create };
@@ -118,7 +118,7 @@ async function seekKafkaGroup(
   options: SeekGroupOptions,
 ): Promise<number> {
   const topic = sourceContext(context, options.source);
-  warnOfFurtherPartitions(topic, "concerns");
+  await refuseWholeTopic(topic, options);
   const sourceId = await logIdOf(topic, options);
   const nextOffset = await startOffset(topic, from, options);
   const request = { group: "", kafkaGroup, nextOffset, sourceId, create: options.create };

@@ -520,7 +520,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       from: { offset },
       codec,
       ...(key !== undefined && { key }),
-      keyPrefix,
+      ...(keyPrefix !== undefined && { keyPrefix }),
       onTrimmed,
       joinsMessages: true,
       signal: this.#reading.signal,

@@ -82,3 +82,6 @@ export function checkIsGiven(what: string, value: unknown, hint: string): void {
 export function checkSeekIsGiven(from: unknown): void {
   checkIsGiven("the new position", from, 'give "start", "end", { offset } or { timestamp }');
 }
+
+/** The name that warnings use for the appends of a view. */
+export const CHANGE_CALL = "put() or del()";

@@ -104,6 +104,8 @@ export interface PendingAppend {
   readonly sequence: number | undefined;
   /** The condition of the append. An append with a condition gets a batch of its own. */
   readonly expect: AppendExpectation | undefined;
+  /** Whether the append is refused under the name of a topic with several partitions. */
+  readonly needsOnePartition?: boolean;
   /** True if the caller expects an array of acknowledgements. */
   readonly isBatch: boolean;
   /** `resolve` and `reject` settle the caller's promise. */

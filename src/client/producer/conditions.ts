@@ -27,9 +27,9 @@ export interface AppendExpectation {
 export interface ConditionOptions {
   /**
    * The condition for the append. It is checked after all earlier appends of the same producer,
-   * even those that are not yet acknowledged.
+   * even those that are not yet acknowledged. `undefined` is refused: leave the option out.
    */
-  readonly expect?: AppendExpectation | undefined;
+  readonly expect?: AppendExpectation;
   /**
    * Compare and set. This is short for `expect: { lastKeyOffset }`, so `null` requires that the key
    * does not exist. For a record without a key, it is short for `expect: { nextOffset }`.
@@ -61,7 +61,14 @@ export function conditionIn(
 
 function givenCondition(options: ConditionOptions, first: unknown): AppendExpectation | undefined {
   const { expect, ifOffset } = options;
-  if ((expect === undefined || expect === null) && !("ifOffset" in options)) return undefined;
+  if (!("expect" in options || "ifOffset" in options)) return undefined;
+  if ((expect ?? null) === null && !("ifOffset" in options)) {
+    throw invalid(
+      `the condition expect is ${kindOf(expect)}`,
+      "for a key that may not exist, write ifOffset: entry?.offset ?? null; " +
+        "to write without a condition, leave expect out",
+    );
+  }
 
   const condition = checkedExpectation(expect ?? {});
   if ("ifOffset" in options) {

@@ -282,7 +282,7 @@ class Import {
 
     const outcome = this.#producer
       .appendBatch(batch, {
-        expect: isFirst && Object.keys(expect).length > 0 ? expect : undefined,
+        ...(isFirst && Object.keys(expect).length > 0 && { expect }),
         delayMs,
         runAt,
         sequence: this.#nextSequence,

@@ -216,6 +216,7 @@ export class ProducerSession {
     this.#wasIdle = false;
 
     const channel = await this.#context.binding.channel(address, this.#closing.signal);
+    this.#refuseWholeTopic();
     if (!keepsEpoch) await this.#nextEpoch(channel, address);
 
     const open = { producerId: this.#producerId, producerEpoch: this.#epoch };
@@ -266,6 +267,18 @@ export class ProducerSession {
       this.#sender.stream = undefined;
       if (stream.acknowledged) retries.reset();
       stream.cancel(new LogError("ABORTED", "the stream is not needed any more"));
+    }
+  }
+
+  /** Checks the appends that were queued before the number of partitions was known. */
+  #refuseWholeTopic(): void {
+    try {
+      this.#context.binding.requireOnePartition();
+    } catch (thrown) {
+      for (const append of [...this.#buffer.unsettled()]) {
+        if (append.needsOnePartition !== true || append.state !== "queued") continue;
+        this.#buffer.giveUp(append, LogError.from(thrown));
+      }
     }
   }
 

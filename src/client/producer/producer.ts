@@ -3,7 +3,7 @@ import { copyError, type ErrorCode, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { type Cancel, MAX_EXTENSION_MS } from "../../common/ports.ts";
 import { abortError, within } from "../../common/scope.ts";
-import { checkAppendOptions, kindOf } from "./append-arguments.ts";
+import { CHANGE_CALL, checkAppendOptions, kindOf } from "./append-arguments.ts";
 import {
   type AppendAck,
   AppendBuffer,
@@ -35,7 +35,13 @@ import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "./delays.
 import { refuseOtherLog } from "../log-option.ts";
 import type { Names } from "../usage-warnings.ts";
 import { ProducerSession } from "./producer-session.ts";
-import { type Appendable, type Codec, encodeInputs, plainValues } from "../record.ts";
+import {
+  type Appendable,
+  type AppendInput,
+  type Codec,
+  encodeInputs,
+  plainValues,
+} from "../record.ts";
 import { abandonedCallError } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
 
@@ -300,6 +306,11 @@ export class LogProducer<V> implements Producer<V> {
     const { sequence } = options;
     const expect = conditionIn(options, inputs);
 
+    // Another partition may have the key, which a condition or a view's `put` would overlook.
+    const isPut = this.#call === CHANGE_CALL && (inputs[0] as AppendInput<V>).value !== null;
+    const needsOnePartition = isPut || expect !== undefined;
+    if (needsOnePartition) this.#context.binding.requireOnePartition();
+
     const bytes = payload.length + APPEND_OVERHEAD_BYTES;
     this.#checkRoom(bytes);
     const limit = timeLimitOf(this.#context, options);
@@ -324,6 +335,7 @@ export class LogProducer<V> implements Producer<V> {
       hasDefaultTimeout: options.timeoutMs === undefined,
       sequence,
       expect,
+      needsOnePartition,
       isBatch,
       resolve,
       reject,

@@ -34,7 +34,7 @@ export interface ReadOptions<V = Uint8Array> {
    */
   readonly key?: string | Uint8Array;
   /** Selects the records whose key begins with this prefix. Other records are not decoded. */
-  readonly keyPrefix?: string | undefined;
+  readonly keyPrefix?: string;
   /**
    * Receives each record whose value the codec cannot decode. The loop then continues after that
    * record, unless this function throws. If omitted, the loop ends with the error.
@@ -248,16 +248,19 @@ export function checkReadOptions<V>(options: ReadOptions<V>): void {
 }
 
 /**
- * Refuses a `key` without a value, which would select the records of all keys.
+ * Refuses a key or a prefix without a value, which would select the records of all keys.
  * @throws LogError INVALID_ARGUMENT
  */
-export function refuseMissingKey(options: Pick<ReadOptions, "key"> | undefined): void {
-  const given: object = Object(options);
-  if (!("key" in given) || (given.key ?? null) !== null) return;
-  throw invalid(
-    `key is ${kindOf(given.key)}`,
-    "give a string or bytes; to read the records of all keys, leave key out",
-  );
+export function refuseMissingKey(options: object | undefined): void {
+  const given: Record<string, unknown> = Object(options);
+  for (const name of ["key", "keyPrefix", "prefix"]) {
+    if (!(name in given) || (given[name] ?? null) !== null) continue;
+    const kinds = name === "key" ? "a string or bytes" : "a string";
+    throw invalid(
+      `${name} is ${kindOf(given[name])}`,
+      `give ${kinds}; to read the records of all keys, leave ${name} out`,
+    );
+  }
 }
 
 /** The options `key` and `keyPrefix` as bytes. A node sends only the records that match both. */

@@ -2,7 +2,7 @@ import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { Scope } from "../../common/scope.ts";
 import type { GetResponse, TailResponse } from "../../wire/messages/log-messages.ts";
-import { kindOf, shownOption } from "../producer/append-arguments.ts";
+import { CHANGE_CALL, kindOf, shownOption } from "../producer/append-arguments.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
 import {
   CALL_OPTIONS,
@@ -14,7 +14,7 @@ import {
 } from "../connection/calls.ts";
 import { CONDITION_OPTIONS, type ConditionOptions } from "../producer/conditions.ts";
 import { DELAY_OPTIONS, type DelayOptions } from "../producer/delays.ts";
-import { type OfTopic, warnOfFurtherPartitions } from "../topics/further-partitions.ts";
+import type { OfTopic } from "../topics/further-partitions.ts";
 import { StreamedCalls } from "./streamed-calls.ts";
 import { interruptible } from "./interruptible.ts";
 import type { Names } from "../usage-warnings.ts";
@@ -36,7 +36,7 @@ export interface ViewOptions<V = Uint8Array> {
   /** Encodes and decodes the values. By default, values are bytes. */
   readonly codec?: Codec<V> | undefined;
   /** Limits the view to the keys that begin with this prefix. By default, it has all keys. */
-  readonly prefix?: string | undefined;
+  readonly prefix?: string;
 }
 
 export interface GetOptions extends CallOptions {
@@ -54,7 +54,7 @@ type PassedOn = "key" | "onUndecodable" | "consistency" | "session" | "maxBytes"
 
 export interface ScanOptions extends CallOptions, Pick<PlainTailOptions, PassedOn> {
   /** Selects the keys that begin with this prefix. The default is the view's prefix. */
-  readonly prefix?: string | undefined;
+  readonly prefix?: string;
 }
 
 export interface WatchOptions extends ScanOptions, Pick<PlainTailOptions, "to" | "onTrimmed"> {
@@ -74,9 +74,6 @@ const CHANGE_OPTIONS: Names<ChangeOptions> = {
   ...DELAY_OPTIONS,
   ...CALL_OPTIONS,
 };
-
-/** The name that warnings use for the appends of a view. */
-export const CHANGE_CALL = "put() or del()";
 
 const SCAN_OPTIONS: Names<ScanOptions> = {
   prefix: true,
@@ -196,20 +193,15 @@ export class KeyValueView<V> implements View<V> {
         hint: "del deletes a key",
       });
     }
-    warnOfFurtherPartitions(this.#context, "writes to");
     return this.#append(key, value, options);
   }
 
   async del(key: string, options?: ChangeOptions): Promise<OfTopic<AppendAck>> {
     const first = this.#append(key, null, options);
     if (!this.#context.binding.meansTopic) return first;
-    const { expect, ifOffset, ...others } = options ?? {};
-    if ([ifOffset, expect?.nextOffset, expect?.lastKeyOffset].some((one) => one !== undefined)) {
-      warnOfFurtherPartitions(this.#context, "writes to");
-      return first;
-    }
+    if (options && ("expect" in options || "ifOffset" in options)) return first;
     this.#deletions ??= new TopicDeletions(this.#context, CHANGE_CALL, this.#owner);
-    return this.#deletions.follow(first, key, others);
+    return this.#deletions.follow(first, key, { ...options });
   }
 
   entries(options: ScanOptions = {}): AsyncGenerator<[string, V, number], void, void> {

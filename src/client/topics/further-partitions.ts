@@ -1,5 +1,5 @@
 // This file handles calls on a topic with several partitions. Each call either covers all
-// partitions, or warns that it uses only partition 0. "Further" partitions are those after 0.
+// partitions, fails, or warns that it uses only partition 0. "Further" ones are those after 0.
 import { LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
@@ -8,6 +8,7 @@ import {
   callCluster,
   type CallOptions,
   type ClientContext,
+  logIdOf,
   openScope,
   withOutcome,
 } from "../connection/calls.ts";
@@ -18,6 +19,19 @@ export type OfTopic<Result> = Result & {
   /** The result in each partition that the call has changed, if the topic has several. */
   readonly partitions?: readonly (Result & { readonly log: string })[];
 };
+
+/**
+ * Refuses a change before it is sent, if it would reach only partition 0 of the caller's topic.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export async function refuseWholeTopic(
+  context: ClientContext,
+  options: CallOptions | undefined,
+): Promise<void> {
+  if (!context.binding.meansTopic) return;
+  await logIdOf(context, { signal: options?.signal, timeoutMs: options?.timeoutMs });
+  context.binding.requireOnePartition();
+}
 
 /** Warns once that a call uses only partition 0, because its caller may expect the whole topic. */
 export function warnOfFurtherPartitions(

@@ -136,17 +136,25 @@ export function appendQueryOf(request: IncomingMessage): AppendQuery {
   }
 
   const producer = query.get("producer") ?? undefined;
-  checkSafetyHeaders(request.headers, producer);
-  return { producer, key: keyIn(query), condition: conditionIn(query), objects: objectsIn(query) };
+  const objects = objectsIn(query);
+  // The sender of a webhook may add Idempotency-Key by itself, and drops what is refused.
+  checkSafetyHeaders(request.headers, producer !== undefined || objects !== undefined);
+  return { producer, key: keyIn(query), condition: conditionIn(query), objects };
 }
 
 /** @throws LogError INVALID_ARGUMENT if a header asks for a safer append than it would get */
-function checkSafetyHeaders(headers: IncomingHttpHeaders, producer: string | undefined): void {
+function checkSafetyHeaders(headers: IncomingHttpHeaders, allowsKey: boolean): void {
   const refuse = (name: string, hint: string): void => {
     if (name.toLowerCase() in headers) throw invalid(`the header ${name} is not supported`, hint);
   };
 
-  if (producer === undefined) refuse("Idempotency-Key", "?producer=NAME writes each line once");
+  if (!allowsKey) {
+    refuse(
+      "Idempotency-Key",
+      "?producer=NAME, with a new name for each request, writes it once; " +
+        "?format=objects takes a webhook, and stores a repeated one again",
+    );
+  }
   refuse("Content-Range", "to continue an upload, send all of it again with ?producer=NAME");
   refuse("If-Unmodified-Since", CONDITIONS_HINT);
 }

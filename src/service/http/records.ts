@@ -48,7 +48,7 @@ import { appendQueryOf, queryOf } from "./query.ts";
 import { serveRead } from "./read.ts";
 import { Relay, relayAgent, RELAYED } from "./relay.ts";
 import { type AppendHandlers, Upload } from "./upload.ts";
-import { otherPartitions } from "./url.ts";
+import { otherPartitions, refuseWholeTopic } from "./url.ts";
 import { idOfLog } from "../logs.ts";
 import type { ServedLogs } from "../served-logs.ts";
 
@@ -341,6 +341,7 @@ export class HttpRecords {
     place: Place,
   ): Promise<void> {
     const { request, response } = exchange;
+    if (upload.hasCondition) await refuseWholeTopic(context, request.url);
     const warning = await otherPartitions(context, request.url, "writes to");
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
 

@@ -135,6 +135,10 @@ export class Upload {
     else this.#splitter = new TextLines(lines, `Content-Type: ${BYTES_TYPE}`);
   }
 
+  get hasCondition(): boolean {
+    return this.#condition !== undefined;
+  }
+
   /** Whether the request has the format for shippers, which stores each object whole. */
   get isOfShipper(): boolean {
     return this.#json instanceof JsonObjects;

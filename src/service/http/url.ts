@@ -33,7 +33,7 @@ async function partitionsInUrl({ log, node }: ServiceContext, url?: string): Pro
   return countPartitions(node, log.name);
 }
 
-/** @throws LogError INVALID_ARGUMENT if a read would get only partition 0 of the URL's topic */
+/** @throws LogError INVALID_ARGUMENT if a call would cover only partition 0 of the URL's topic */
 export async function refuseWholeTopic(context: ServiceContext, url?: string): Promise<void> {
   const partitions = await partitionsInUrl(context, url);
   if (partitions > 1) throw needsPartition(context.log.name, partitions);

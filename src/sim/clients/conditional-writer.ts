@@ -115,7 +115,7 @@ export class ConditionalWriter extends Writer {
 
     session.unanswered++;
     try {
-      const options = { ...this.drawTimeout(), expect };
+      const options = { ...this.drawTimeout(), ...(expect && { expect }) };
       const [first] = await session.producer.appendBatch(drawn.inputs, options);
       const { offset } = first as AppendAck;
       operations.acknowledge(operation, offset);

@@ -159,7 +159,7 @@ export class NamedWriter extends Writer {
     const expect = nextOffset === undefined ? undefined : { nextOffset };
 
     try {
-      const options = { ...this.drawTimeout(), sequence, expect };
+      const options = { ...this.drawTimeout(), sequence, ...(expect && { expect }) };
       const [first] = await producer.appendBatch(drawn.inputs, options);
       const { duplicate, offset } = first as AppendAck;
       if (duplicate) operations.report("program.repeated");

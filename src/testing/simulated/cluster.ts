@@ -11,6 +11,7 @@ import {
 import { invalid, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/moments.ts";
+import { exactName } from "../../common/partition-name.ts";
 import type { Cancel, Random } from "../../common/ports.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
@@ -374,7 +375,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       this.#askAny(hosts, timeoutMs, async (host) => {
         // For a named log, ask followers too: any node can report that the log does not exist.
         if (leads(host) || log !== DEFAULT_LOG_NAME) {
-          await this.#at(host, (client) => client.log(log).offsets(ONE_ATTEMPT));
+          await this.#at(host, (client) => client.log(exactName(log)).offsets(ONE_ATTEMPT));
         }
         if (leads(host)) return host.nodeId;
         throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);
@@ -688,7 +689,7 @@ async function readAll(
     to: "end",
     consistency,
     ...(key !== undefined && { key }),
-    keyPrefix,
+    ...(keyPrefix !== undefined && { keyPrefix }),
     codec: codecs.text,
   })) {
     records.push(record);

@@ -957,6 +957,8 @@ export interface OffsetsResponse {
   readonly periodIndex?: number | undefined;
   /** This is set if the request has last_records. */
   readonly lastRecords?: LastOfKeyResponse | null | undefined;
+  /** This has the same meaning as in TailResponse. */
+  readonly partitions?: number | undefined;
 }
 
 export interface LocateRequest {

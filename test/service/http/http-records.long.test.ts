@@ -405,10 +405,10 @@ describe("POST /records of a file as people write it", () => {
     });
   });
 
-  it("accepts Idempotency-Key from a named producer", async () => {
+  it.each(["producer=p", "format=objects"])("accepts Idempotency-Key with ?%s", async (query) => {
     await using served = await serve();
 
-    const answer = await post(`${served.urls[0]}?producer=p`, "a\n", { "idempotency-key": "1" });
+    const answer = await post(`${served.urls[0]}?${query}`, '{"a":1}', { "idempotency-key": "1" });
 
     expect(answer).toMatchObject({ status: 200, body: { records: 1 } });
   });

@@ -26,7 +26,7 @@ import {
   stoppedAdvice,
   noConsumerAdvice,
 } from "../health/group-advice.ts";
-import { formatCount } from "../output/numbers.ts";
+import { formatCount } from "../../common/event-text.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
 import { exactName } from "../../common/partition-name.ts";

@@ -1,8 +1,6 @@
 import { formatCount } from "../../common/event-text.ts";
 import { ageText } from "../../runtime/config/quantity.ts";
 
-export { formatCount };
-
 /** Formats a count with its noun, such as `1 file` or `1 200 files`. */
 export function pluralize(count: number, noun: string): string {
   return `${formatCount(count)} ${noun}${count === 1 ? "" : "s"}`;

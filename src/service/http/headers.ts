@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
+import { MIMEType } from "node:util";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { CONDITIONS_HINT } from "./query.ts";
 
@@ -65,21 +66,13 @@ export function hasBody(headers: IncomingHttpHeaders): boolean {
   return Number(headers["content-length"]) > 0 || "transfer-encoding" in headers;
 }
 
-interface MediaType {
-  /** The media type in lower case, such as `text/plain`. */
-  readonly type: string;
-  /** The parameters. Their names and values are in lower case and without quotes. */
-  readonly parameters: ReadonlyMap<string, string>;
-}
-
-/** Parses a `Content-Type`, or one range of `Accept`. */
-export function mediaTypeIn(text = ""): MediaType {
-  const [type = "", ...rest] = text.toLowerCase().split(";");
-  const parameters = rest.map((parameter) => {
-    const [name = "", value = ""] = parameter.split("=", 2);
-    return [name.trim(), value.trim().replaceAll('"', "")] as const;
-  });
-  return { type: type.trim(), parameters: new Map(parameters) };
+/** Parses a `Content-Type`, or one range of `Accept`. Returns undefined if it is malformed. */
+export function mediaTypeIn(text: string): MIMEType | undefined {
+  try {
+    return new MIMEType(text.toLowerCase());
+  } catch {
+    return undefined;
+  }
 }
 
 export const LINES_TYPE = "application/x-ndjson";
@@ -93,8 +86,8 @@ export const EVENTS_TYPE = "text/event-stream";
 export function acceptsEvents({ accept = "" }: IncomingHttpHeaders): boolean {
   const ranges = accept.split(",").map((range) => mediaTypeIn(range));
   const weightOf = (wanted: string) => {
-    const range = ranges.find(({ type }) => type === wanted);
-    return range === undefined ? 0 : Number.parseFloat(range.parameters.get("q") ?? "1");
+    const range = ranges.find((one) => one?.essence === wanted);
+    return range === undefined ? 0 : Number.parseFloat(range.params.get("q") ?? "1");
   };
   return weightOf(EVENTS_TYPE) > 0 && weightOf(EVENTS_TYPE) >= weightOf(LINES_TYPE);
 }

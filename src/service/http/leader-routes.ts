@@ -13,7 +13,6 @@ import type { ServiceContext } from "../context.ts";
 
 /** The ways to the leader's HTTP port, each as `host:port`. */
 interface LeaderRoutes {
-  readonly advertised: string;
   /** Where the caller is redirected. */
   readonly redirect: string;
   /** Where this node tries to pass on a shipper's append, in this order. */
@@ -46,7 +45,7 @@ export async function leaderRoutes(
     isTestContainer(name) && isLoopback(host) ? `127.0.0.1:${port}` : addressFor(host, advertised);
   const direct = withPort(peerAddresses.get(leaderId) ?? advertised, port);
   if (direct === advertised || name !== hostOf(leader.clientAddress)) {
-    return { advertised, redirect: usual, forShippers: [advertised], forOthers: [] };
+    return { redirect: usual, forShippers: [advertised], forOthers: [] };
   }
 
   const sharesHost = name === hostOf(clientAddresses.get(log.nodeId) ?? "");
@@ -57,7 +56,6 @@ export async function leaderRoutes(
     asked === hostOf(peerAddresses.get(log.nodeId) ?? "") ||
     (sharesPort && (asked === socket.localAddress || isThisMachine(socket.localAddress ?? "")));
   return {
-    advertised,
     redirect: sharesHost && asked !== name && isInside ? direct : usual,
     forShippers: sharesPort ? [direct, advertised] : [advertised, direct],
     forOthers: sharesPort ? [direct] : [],

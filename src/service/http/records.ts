@@ -399,7 +399,7 @@ export class HttpRecords {
       try {
         const url = this.#urlAt(address, request);
         const options = { ...this.#options, agent: this.#agent };
-        relay = new Relay(url, leaderId, headers, options, routes?.advertised);
+        relay = new Relay(url, leaderId, headers, options);
         await relay.connect();
         return relay;
       } catch (thrown) {

@@ -71,14 +71,7 @@ export class Relay implements Disposable {
   readonly #scope = new Scope();
   readonly #answer: Promise<IncomingMessage>;
 
-  /** @param advertised the address under which the leader knows its HTTP port */
-  constructor(
-    url: string,
-    leaderId: string,
-    headers: IncomingHttpHeaders,
-    options: RelayOptions,
-    advertised?: string,
-  ) {
+  constructor(url: string, leaderId: string, headers: IncomingHttpHeaders, options: RelayOptions) {
     const { tls } = options;
     const { host, hostname } = new URL(url);
     const isLocal = isLoopback(`${hostname}:0`);
@@ -89,7 +82,6 @@ export class Relay implements Disposable {
     }
 
     const passed = Object.entries(headers).filter(([name]) => !OWN_HEADERS.test(name));
-    if (tls === undefined) passed.push(["host", advertised ?? host]);
 
     this.#url = url;
     this.#options = options;

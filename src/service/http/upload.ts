@@ -20,7 +20,7 @@ import { LineSplitter } from "../../wire/records/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../wire/records/object-splitter.ts";
 import { append } from "../append.ts";
 import type { ServiceContext } from "../context.ts";
-import { HttpError, ignoredHeaders, mediaTypeIn } from "./headers.ts";
+import { HttpError, ignoredHeaders, LINES_TYPE, mediaTypeIn } from "./headers.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
 import type { Caller } from "../logs.ts";
 import type { PendingAppends } from "../pending-appends.ts";
@@ -88,12 +88,20 @@ export class Upload {
   #lastBatch: { readonly sequence: number; readonly checksums: number[] } | undefined;
   #written: Written = { records: 0 };
 
-  /** @throws LogError INVALID_ARGUMENT, with the status 415 if the body is multipart */
+  /** @throws LogError INVALID_ARGUMENT, with the status 415 for a bad or multipart type */
   constructor(handlers: AppendHandlers & Caller, headers: IncomingHttpHeaders, query: AppendQuery) {
     const { "content-type": contentType = "" } = headers;
-    const { type, parameters } = mediaTypeIn(contentType);
+    const media = mediaTypeIn(contentType || "text/plain");
+    if (media === undefined) {
+      throw new HttpError(415, {
+        code: "INVALID_ARGUMENT",
+        message: `the Content-Type ${JSON.stringify(contentType)} is not a media type`,
+        hint: `write one type with its subtype, such as text/plain or ${LINES_TYPE}`,
+      });
+    }
+
     // `curl -F` adds its boundary to any type that the user gives.
-    if (type.startsWith("multipart/") || parameters.has("boundary")) {
+    if (media.type === "multipart" || media.params.has("boundary")) {
       throw new HttpError(415, {
         code: "INVALID_ARGUMENT",
         message: "the body is multipart, whose boundaries and headers would become records",
@@ -101,9 +109,9 @@ export class Upload {
       });
     }
 
-    const charset = parameters.get("charset") ?? "utf-8";
+    const charset = media.params.get("charset") ?? "utf-8";
     this.#handlers = handlers;
-    this.#isForm = type === FORM_TYPE;
+    this.#isForm = media.essence === FORM_TYPE;
     this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
     this.#warnings = new Set(ignoredHeaders(headers));
 
@@ -131,7 +139,7 @@ export class Upload {
     };
     const lines = new LineSplitter(maxBytes, refuse);
     if (query.objects) this.#splitter = new ObjectSplitter();
-    else if (this.#json !== undefined || type === BYTES_TYPE) this.#splitter = lines;
+    else if (this.#json !== undefined || media.essence === BYTES_TYPE) this.#splitter = lines;
     else this.#splitter = new TextLines(lines, `Content-Type: ${BYTES_TYPE}`);
   }
 

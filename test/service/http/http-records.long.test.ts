@@ -324,6 +324,7 @@ describe("POST /records of a file as people write it", () => {
       { "content-type": "Multipart/Form-Data; boundary=a" },
     ],
     ["is multipart", 415, Buffer.from("--a\r\n"), { "content-type": "text/plain; boundary=a" }],
+    ["is not a media type", 415, Buffer.from("a\n"), { "content-type": "text" }],
     ["If-Match cannot hold", 412, Buffer.from("a"), { "if-match": '"7"' }],
     ["the log exists", 412, Buffer.from("a"), { "if-none-match": "*" }],
     ["not to cluster other", 421, Buffer.from("a"), { "balsa-cluster-id": "other" }],
@@ -527,6 +528,7 @@ describe("GET /records", () => {
   it.each([
     ["application/json", "application/x-ndjson"],
     ["Text/Event-Stream", "text/event-stream"],
+    ["nonsense, , text/event-stream", "text/event-stream"],
     ["application/json, text/event-stream", "text/event-stream"],
     ["text/event-stream;q=0, */*", "application/x-ndjson"],
     ["text/event-stream; q=0.5, application/x-ndjson", "application/x-ndjson"],

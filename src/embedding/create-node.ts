@@ -19,6 +19,8 @@ import {
 import { DIVERGENCE_FILE, NO_STATE_FILE, STATE_MARK_FILE } from "../storage/disk/layout.ts";
 import { MarkFile } from "../storage/disk/mark-file.ts";
 import { portLimits } from "../wire/ports/port-limits.ts";
+import { certificateName } from "../wire/tls/certificates.ts";
+import { accessOf } from "../wire/tls/identity.ts";
 import { checkMachine } from "./machine-check.ts";
 import type { Saved, StateMachine, StateNode } from "./state-machine.ts";
 import { versionOf } from "./state-versions.ts";
@@ -259,8 +261,6 @@ function checkSettingNames(settings: object): void {
 
 /** Returns the name in a client's certificate. `connect` reports files that cannot be used. */
 async function clientNameIn(files: ClientOptions["tls"]): Promise<string | undefined> {
-  const { accessOf } = await import("../wire/tls/identity.ts");
-  const { certificateName } = await import("../wire/tls/certificates.ts");
   const access = await accessOf({ tls: files }).catch(() => undefined);
   const found = certificateName(access?.tls?.certificate?.subjectAltName);
   return found?.kind === "client" ? found.name : undefined;

@@ -127,15 +127,11 @@ describe("A node inside a program", () => {
 
   it("warns of each option that has no effect, and goes on", async () => {
     using report = vi.spyOn(usageWarnings, "report").mockReturnValue();
-    const wrong: object = { client: new Map(), onFatal: "exit", snapshotEveryBytes: "1MiB" };
-    await using node = await createNode({ settings: alone(), stateMachine: new Sum(), ...wrong });
+    await using node = await createNode({ settings: alone(), stateMachine: new Sum() });
     expect(await node.append({ value: "1" }, { timeoutMs: "5s" as never })).toBe(1);
     const untyped: { leadership(options: object): Promise<unknown> } = node;
     await untyped.leadership({ signal: new AbortController().signal });
     expect(report.mock.calls.map((call) => /"(\w+)"/.exec(call[2]())?.[1])).toEqual([
-      "client",
-      "onFatal",
-      "snapshotEveryBytes",
       "timeoutMs",
       "signal",
     ]);

@@ -43,10 +43,10 @@ describe("A short run of open()", () => {
     run = JSON.parse(String(execFileSync(process.execPath, words))) as typeof run;
   });
 
-  it("loads no package but protobufjs and its parts", () => {
+  it("loads no package but lru-cache, and protobufjs with its parts", () => {
     const packages = run.scripts.flatMap((url) => /.*node_modules\/([^/]+)/.exec(url)?.[1] ?? []);
 
-    expect(new Set(packages)).toEqual(new Set(["protobufjs", "@protobufjs", "long"]));
+    expect(new Set(packages)).toEqual(new Set(["lru-cache", "protobufjs", "@protobufjs", "long"]));
   });
 
   it("loads few files of Balsa, and nothing for HTTP", () => {

@@ -310,7 +310,9 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
 
   it("drops the message that was clicked", async () => {
     await show("#seed=1&at=4000", 4400);
-    const next = "viewer.history.messagesBetween(4050, 4300).find(({ entries }) => entries)";
+    // A message that was sent just before would lie under the pointer too.
+    const next = `viewer.history.messagesBetween(4050, 4350).find(({ entries, sentMs }) =>
+      entries && viewer.history.messagesBetween(sentMs - 25, sentMs - 0.01).length === 0)`;
     const sentMs = Number(await valueOf(`${next}.sentMs`));
     await valueOf(`viewer.seek(${sentMs + 4})`);
     await student.point("store entries");

@@ -116,7 +116,7 @@ describe("--until-empty", () => {
 
   it("ends when only parked jobs, and jobs behind them, are left", () => {
     expect(ends([])).toBe(true);
-    expect(ends([job("parked", "a"), job("waiting", "a")])).toBe(true);
+    expect(ends([job("parked", "a"), { ...job("waiting", "a"), waitsFor: 0 }])).toBe(true);
     expect(ends([job("parked"), job("parked"), job("parked")], { lag: 50 })).toBe(true);
   });
 

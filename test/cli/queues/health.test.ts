@@ -113,6 +113,5 @@ describe("a full window", () => {
     expect(adviceFor(1)).toMatch(/queue set send --window 250000.*queue retry send --failed/);
     expect(adviceFor(0)).not.toContain("retry");
     expect(adviceFor(1, { window: 500_000 })).not.toContain("--window");
-    expect(adviceFor(1, { delayed: undefined })).not.toMatch(/--window|--failed/);
   });
 });

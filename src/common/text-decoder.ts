@@ -1,4 +1,4 @@
-type Decoder = InstanceType<typeof TextDecoder>;
+export type Decoder = InstanceType<typeof TextDecoder>;
 
 /**
  * Returns the decoder for a text that begins with these bytes: that of its byte order mark, or else

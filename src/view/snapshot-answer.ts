@@ -18,8 +18,9 @@ const REASONS: Readonly<Record<string, string>> = {
 /** Says in one sentence what a click on Snapshot has deleted, or why it has deleted nothing. */
 export function snapshotAnswer(log: string, { index, cleanup }: TriggerSnapshotResponse): string {
   const name = log === DEFAULT_LOG_NAME ? "the log" : `the log ${log}`;
-  if (index === 0 || cleanup === null)
+  if (index === 0 || cleanup === null) {
     return `Nothing was deleted, because ${name} holds no record.`;
+  }
 
   const { nodeId, deletedSegments, deletedBytes, keptSegments, reason, explanation } = cleanup;
   // A newer node may report a reason that is unknown here.

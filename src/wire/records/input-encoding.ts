@@ -1,6 +1,5 @@
-import type { TextDecoder } from "node:util";
 import { invalid } from "../../common/errors.ts";
-import { decoderFor } from "../../common/text-decoder.ts";
+import { type Decoder, decoderFor } from "../../common/text-decoder.ts";
 import type { LineSplitter } from "./line-splitter.ts";
 
 /** Whether the bytes are the start of a gzip file. */
@@ -30,7 +29,7 @@ export async function* withHead(
  * @throws LogError INVALID_ARGUMENT
  */
 export async function* asUtf8(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let decoder: TextDecoder | undefined;
+  let decoder: Decoder | undefined;
   let head: Buffer = Buffer.alloc(0);
   for await (let chunk of chunks) {
     if (decoder === undefined) {
@@ -46,7 +45,7 @@ export async function* asUtf8(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buf
 }
 
 /** Converts the next chunk. A call without a chunk ends the stream. */
-function converted(decoder: TextDecoder, chunk?: Buffer): Buffer {
+function converted(decoder: Decoder, chunk?: Buffer): Buffer {
   try {
     const text = decoder.decode(chunk, { stream: chunk !== undefined });
     if (!text.includes("\0")) return Buffer.from(text);

@@ -310,12 +310,11 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
 
   it("drops the message that was clicked", async () => {
     await show("#seed=1&at=4000", 4400);
-    // A message that was sent just before would lie under the pointer too.
-    const next = `viewer.history.messagesBetween(4050, 4350).find(({ entries, sentMs }) =>
-      entries && viewer.history.messagesBetween(sentMs - 25, sentMs - 0.01).length === 0)`;
+    const next = "viewer.history.messagesBetween(4050, 4300).find(({ entries }) => entries)";
     const sentMs = Number(await valueOf(`${next}.sentMs`));
     await valueOf(`viewer.seek(${sentMs + 4})`);
-    await student.point("store entries");
+    // Until the next frame, the page may still show an earlier message with entries.
+    await student.point(`store entries ${Number(await valueOf(`${next}.entries[0]`))} `);
     await student.click("Drop this message");
     await until(`viewer.history.messagesBetween(${sentMs}, ${sentMs}).some(({ lost }) => lost)`);
     const lost = "viewer.history.messagesBetween(0, 5000).filter(({ lost }) => lost).length";
@@ -358,7 +357,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await run("cluster restart");
     await run("wait --for healthy");
 
-    await run("config set cleanup.policy=compact --yes");
+    await run("config set cleanup.policy=compact");
     await run(
       "append -K :",
       lines((at) => Buffer.from(`${at % 7}:${at}\n`)),
@@ -397,14 +396,14 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.details.getByText("Frame in the .log file").waitFor();
 
     // The lag of a group counts the records of its source.
-    await run("group seek billing --create --log orders --source default --to 19990");
+    await run("group seek billing --log orders --source default --to 19990");
     await student.choosePanel("Groups");
     await page.getByRole("row", { name: /^billing default @19990 11\b/ }).waitFor();
     await run("append another");
     await page.getByRole("row", { name: /^billing default @19990 12\b/ }).waitFor();
 
     // A sign leads to the overview, and the overview to the log of the group that lost records.
-    await run("group seek late --create --log orders --to 0");
+    await run("group seek late --log orders --to 0");
     await run("segments trim --before-offset 1 --log orders --yes");
     // A busy machine can add problems of its own, such as a slow disk.
     await student.click(/^Overview \d+ problem/);

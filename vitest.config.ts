@@ -9,7 +9,7 @@ const longTestsIn = (folders: string): string => `test/{${folders}}/**/*.long.te
 
 /** These compute, and start no real node. */
 const SIMULATED = [
-  longTestsIn("raft,runtime,sim,storage,view/sandbox"),
+  longTestsIn("offline,raft,runtime,sim,storage,view/sandbox"),
   "test/client/{election-at-every-step,lasting-faults,group-races,group-source}.long.test.ts",
   "test/client/{busy-group,group-batches,key-history,new-leader,read-ranges,topics}.long.test.ts",
   "test/client/{giving-up,pipelined-conditions,queue,queue-*,quiet-*,retry-budget}.long.test.ts",
@@ -40,7 +40,7 @@ const MACOS = [
   "test/cli/few-files.long.test.ts",
   "test/cli/supervisor/*.test.ts",
   "test/server/!(outside-certificates.long).test.ts",
-  "test/storage/node-*.test.ts",
+  "test/storage/system/*.test.ts",
 ];
 
 /** What differs between versions of Node: sockets, TLS, files, processes, threads, timers, V8. */
@@ -55,9 +55,10 @@ const VERSIONS = [
   "test/server/*.test.ts",
   "test/service/{unexpected-errors,http/http-output,http/http-relay,http/http-server}.test.ts",
   "test/service/http/persistence.test.ts",
-  "test/storage/{node-*,encryption/payload-cipher,log/golden-bytes}.test.ts",
+  "test/storage/{system/*,encryption/payload-cipher,log/golden-bytes}.test.ts",
   "test/transport/{grpc-peer-transport,tls-peers}.test.ts",
-  "test/wire/{closed-connections,grpc/*,ports/*,records/json-records,tls/*}.test.ts",
+  "test/wire/{closed-connections,grpc/*,ports/*,tls/*}.test.ts",
+  "test/input/json-records.test.ts",
 ];
 
 /**

@@ -93,13 +93,13 @@ describe("imports", () => {
     const faults = layerFaults([
       file("src/utils/all.ts", 'import { x } from "../common/assert.ts";'),
       file("src/storage/log.ts", 'import pino from "pino";'),
-      file("src/sim/a.ts", 'import { n } from "../storage/node-file-system.ts";'),
+      file("src/sim/a.ts", 'import { n } from "../storage/system/file-system.ts";'),
       file("src/wire/a.ts", 'import { t } from "../../test/support/a.ts";'),
     ]);
     expect(faults.map(describeFault)).toEqual([
       "src/utils/all.ts:1 src/utils is not in the table of layers",
       "src/storage/log.ts:1 storage may not import the package pino",
-      "src/sim/a.ts:1 sim brings its own adapter in place of src/storage/node-file-system.ts",
+      "src/sim/a.ts:1 sim brings its own adapter in place of src/storage/system/file-system.ts",
       "src/wire/a.ts:1 src/ may not import test/support/a.ts",
     ]);
   });
@@ -190,8 +190,8 @@ describe("file calls that block", () => {
 
   it("are caught in the storage, and allowed in a command", () => {
     const call = "const bytes = fs.writevSync(fd, chunks, position);";
-    const planted = file("src/storage/node-file-system.ts", "", call);
-    const sentence = "src/storage/node-file-system.ts:2 writevSync stops a node whose disk hangs";
+    const planted = file("src/storage/system/file-system.ts", "", call);
+    const sentence = "src/storage/system/file-system.ts:2 writevSync stops a node whose disk hangs";
     expectOne(blockingFileCalls([planted, file("src/cli/version.ts", call)]), sentence);
   });
 });

@@ -1,11 +1,11 @@
-import { formatCount } from "../common/event-text.ts";
+import { formatCount } from "../common/text/event-text.ts";
 import type { NodeId } from "../common/brand.ts";
 import type { NamedLog } from "../common/log-id.ts";
 import { skippedText } from "../sim/checkers/check.ts";
 import { type RunVerdict, outcomeOf, type Verdict, type Violation } from "../sim/checkers/index.ts";
 import { titleOf } from "../sim/checkers/named-logs.ts";
 import type { NamedLogRecord, ReadLog, RunRecord } from "../sim/observations/history.ts";
-import { nodeFileSystem } from "../storage/node-file-system.ts";
+import { nodeFileSystem } from "../storage/system/file-system.ts";
 import { isCorruption, noCounts, verifyDataDirectory } from "../storage/recovery/verify.ts";
 import { logNamed } from "./history.ts";
 import { type LoadReport, loadReportOf } from "./load-report.ts";

@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { z } from "zod";
 import { LogError } from "../common/errors.ts";
 import { readTextFileSync } from "../common/system-text-file.ts";
-import { nearest } from "../common/nearest.ts";
-import { InvalidValue, parseDurationMs, quoted } from "../runtime/config/quantity.ts";
+import { nearest } from "../common/text/nearest.ts";
+import { InvalidValue, parseDurationMs, quoted } from "../common/text/quantity.ts";
 import { parseYamlAs } from "../runtime/config/yaml-file.ts";
 import { withoutIgnored } from "../storage/disk/ignored-files.ts";
 

@@ -1,4 +1,4 @@
-import { InvalidValue, parseInteger } from "../runtime/config/quantity.ts";
+import { InvalidValue, parseInteger } from "../common/text/quantity.ts";
 import type { ClusterConnection } from "./connection/cluster-connection.ts";
 import { EXIT, Failure } from "./failure.ts";
 import type { OutputFormat } from "./output/output.ts";

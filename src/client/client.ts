@@ -3,7 +3,7 @@ import { isPromise } from "../common/realms.ts";
 import { type Access, accessOf, type Identity } from "../wire/tls/identity.ts";
 import { ClientConnections } from "../wire/grpc/client-connections.ts";
 import { logService } from "../wire/protos.ts";
-import { kindOf } from "./producer/append-arguments.ts";
+import { kindOf } from "./shown-values.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientPorts } from "./connection/calls.ts";
 import { usageWarnings } from "./client-warnings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings, openClient } from "./log-client.ts";

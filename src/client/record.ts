@@ -6,7 +6,7 @@ import { classOf, isBytes, isDate, isPromise, messageOf } from "../common/realms
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { frameBatch } from "../wire/records/frame-records.ts";
 import { exactHeaders, readHeaders } from "../wire/records/header-map.ts";
-import { fieldsText, lostFields } from "../wire/records/place-fields.ts";
+import { fieldsText, lostFields } from "../input/place-fields.ts";
 import {
   type BatchRecord,
   encodeRecordBatch,
@@ -15,7 +15,7 @@ import {
   recordSize,
   withRunAt,
 } from "../wire/records/record-batch.ts";
-import { kindOf } from "./producer/append-arguments.ts";
+import { kindOf } from "./shown-values.ts";
 
 /** A record of the log. */
 export interface LogRecord<V = Uint8Array> {

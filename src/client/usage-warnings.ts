@@ -1,7 +1,7 @@
 import { invalid } from "../common/errors.ts";
-import { editDistance, nearest } from "../common/nearest.ts";
+import { editDistance, nearest } from "../common/text/nearest.ts";
 import { classOf, isDate } from "../common/realms.ts";
-import { kindOf } from "./producer/append-arguments.ts";
+import { kindOf } from "./shown-values.ts";
 
 /**
  * The valid names in options of the type `T`, each with the rule for checking its value. The

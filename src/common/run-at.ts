@@ -1,5 +1,5 @@
 import { LogError } from "./errors.ts";
-import { elapsedText } from "./event-text.ts";
+import { elapsedText } from "./text/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "./limits.ts";
 
 /**

@@ -1,6 +1,6 @@
 import { AsyncResource } from "node:async_hooks";
 import { createHash } from "node:crypto";
-import { kindOf } from "../client/producer/append-arguments.ts";
+import { kindOf } from "../client/shown-values.ts";
 import type { LogRecord } from "../client/record.ts";
 import type { Clock } from "../common/ports.ts";
 import { messageOf } from "../common/realms.ts";

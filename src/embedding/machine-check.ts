@@ -1,7 +1,7 @@
 import { usageWarnings } from "../client/client-warnings.ts";
-import { kindOf } from "../client/producer/append-arguments.ts";
+import { kindOf } from "../client/shown-values.ts";
 import { invalid } from "../common/errors.ts";
-import { editDistance } from "../common/nearest.ts";
+import { editDistance } from "../common/text/nearest.ts";
 import { isStateVersion } from "../wire/records/state-pieces.ts";
 
 const REQUIRED = ["apply", "snapshot", "restore"];

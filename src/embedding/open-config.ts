@@ -6,7 +6,7 @@ import type { YamlEntry, YamlNode } from "../runtime/config/yaml-file.ts";
 import { IDENTITY_FORMAT } from "../storage/disk/identity.ts";
 import { KNOWN_DISKS_FORMAT } from "../storage/disk/known-disks.ts";
 import { readRecordPair, winnerOf } from "../storage/disk/paired-record.ts";
-import { nodeFileSystem } from "../storage/node-file-system.ts";
+import { nodeFileSystem } from "../storage/system/file-system.ts";
 
 export type ConfigKeys = Readonly<Record<string, string | number | boolean | undefined>>;
 

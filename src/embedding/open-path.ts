@@ -1,10 +1,10 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { shownOption } from "../client/producer/append-arguments.ts";
+import { shownOption } from "../client/shown-values.ts";
 import { invalid } from "../common/errors.ts";
 import { messageOf } from "../common/realms.ts";
 import { withHome } from "../common/system-text-file.ts";
-import { bareFileSystem } from "../storage/node-file-system.ts";
+import { bareFileSystem } from "../storage/system/file-system.ts";
 
 const EXAMPLE = 'write open("./orders")';
 

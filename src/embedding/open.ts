@@ -6,7 +6,7 @@ import {
   type ClientSettings,
   openClient,
 } from "../client/log-client.ts";
-import { kindOf, shownOption } from "../client/producer/append-arguments.ts";
+import { kindOf, shownOption } from "../client/shown-values.ts";
 import { type Names, rejectUnknownOptions } from "../client/usage-warnings.ts";
 import {
   type ErrorCode,
@@ -22,7 +22,7 @@ import { sleep } from "../common/scope.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { hasCause } from "../raft/index.ts";
 import type { ResolvedConfig } from "../runtime/config/config.ts";
-import { formatSize } from "../runtime/config/quantity.ts";
+import { formatSize } from "../common/text/quantity.ts";
 import { effectNotes } from "../runtime/config/setting-effects.ts";
 import type { LogNode } from "../runtime/node.ts";
 import { DirectNetwork } from "../server/direct-network.ts";

@@ -1,4 +1,4 @@
-import { kindOf } from "../client/producer/append-arguments.ts";
+import { kindOf } from "../client/shown-values.ts";
 import type { Appendable, AppendInput, LogRecord } from "../client/record.ts";
 import { invalid } from "../common/errors.ts";
 import { isBytes, isMap } from "../common/realms.ts";

@@ -1,12 +1,7 @@
 /** The Kafka topic settings that Balsa does not store, because they cannot differ between logs. */
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { majorityOf } from "../common/membership.ts";
-import {
-  InvalidValue,
-  parseChoice,
-  parseInteger,
-  parseSwitch,
-} from "../runtime/config/quantity.ts";
+import { InvalidValue, parseChoice, parseInteger, parseSwitch } from "../common/text/quantity.ts";
 
 /** Kafka's largest number, which stands for "never". */
 export const LONG_MAX = "9223372036854775807";

@@ -4,10 +4,10 @@
  * These are fitted and not refused, because after a refusal MirrorMaker lets its producer create
  * the topic without any settings.
  */
-import { nearest } from "../common/nearest.ts";
+import { nearest } from "../common/text/nearest.ts";
 import { SETTING_NAMES, settingValueOf } from "../runtime/config/log-setting-text.ts";
 import { type SettingName, settingByName, SETTINGS } from "../common/log-settings.ts";
-import { InvalidValue } from "../runtime/config/quantity.ts";
+import { InvalidValue } from "../common/text/quantity.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import {
   compacts,

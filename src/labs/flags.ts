@@ -1,6 +1,6 @@
 import { parseArgs } from "node:util";
 import { EXIT, Failure } from "../cli/failure.ts";
-import { nearest } from "../common/nearest.ts";
+import { nearest } from "../common/text/nearest.ts";
 import type { Lab, Run } from "./lab.ts";
 import type { Choice, LabInParts } from "./parts.ts";
 import type { PageOptions } from "./watch.ts";

@@ -94,7 +94,7 @@ const RAFT_FIELDS: RaftFields = {
     readRound: whole,
     diskLow: flag,
     firstFaulty: index.optional(),
-    handicap: z.uint32().optional(),
+    unfitness: z.uint32().optional(),
     readersWait: z.literal(true).optional(),
   },
   TimeoutNow: { term },

@@ -1,4 +1,4 @@
-import { kindOf } from "../client/producer/append-arguments.ts";
+import { kindOf } from "../client/shown-values.ts";
 import { checkIdentity, IDENTITY, readEndpoints } from "../client/client.ts";
 import { checkClusterId } from "../client/system-client.ts";
 import type { ClientOptions } from "../client/index.ts";

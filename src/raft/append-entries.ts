@@ -157,7 +157,7 @@ export function acknowledge(
       diskLow: disk.full,
       firstFaulty: installing === undefined ? log.firstFaulty : undefined,
       readersWait: state.readersWait || undefined,
-      handicap: withLowDisk(state.unfitness, disk.low && !disk.full) || undefined,
+      unfitness: withLowDisk(state.unfitness, disk.low && !disk.full) || undefined,
     },
     hardState,
   );

@@ -66,7 +66,7 @@ export interface AppendEntriesResult {
   readonly readRound: number;
   /**
    * True if the follower's disk is so full that it accepts no more entries. If the disk is nearly
-   * full but still accepts some entries, this is false, and only `handicap` reports the shortage.
+   * full but still accepts some entries, this is false, and only `unfitness` reports the shortage.
    */
   readonly diskLow: boolean;
   /** The follower's lowest corrupt entry. Undefined while the follower installs a snapshot. */
@@ -77,7 +77,7 @@ export interface AppendEntriesResult {
    * The follower's unfitness (`fitness.ts`), apart from `diskLow`. The field has the name that it
    * has on the wire, in protobuf and in Maelstrom's JSON.
    */
-  readonly handicap?: number | undefined;
+  readonly unfitness?: number | undefined;
 }
 
 /** The leader asks an up-to-date follower to campaign at once (thesis 3.10). */

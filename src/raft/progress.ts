@@ -162,7 +162,7 @@ export class Progress {
 
   /** Records what every answer contains, whether the logs match or not. */
   answered(nowMs: number, result: AppendEntriesResult): void {
-    const { diskLow, handicap: unfitness = FIT, readersWait, readRound } = result;
+    const { diskLow, unfitness = FIT, readersWait, readRound } = result;
     this.unfitness = withLowDisk(unfitness, diskLow);
     this.heard(nowMs);
     this.answeredMs = nowMs;

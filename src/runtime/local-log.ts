@@ -14,7 +14,7 @@ import type { LogId, LogRef } from "../common/log-id.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { LogDirectory } from "../storage/log-directory.ts";
 import type { FetchAnswer, FetchRequest, LogPeerHandler } from "../transport/peer-transport.ts";
-import type { ReadRange } from "../wire/answers/group-position.ts";
+import type { ReadRange } from "../answers/group-position.ts";
 import { visibleError } from "../wire/call-network.ts";
 import type { NodeBudgets } from "./budgets/budgets.ts";
 import type { LogContext, NodeOptions, NodePorts } from "./context.ts";

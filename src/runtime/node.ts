@@ -1,6 +1,6 @@
 import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { RECOVERING } from "../common/event-text.ts";
+import { RECOVERING } from "../common/text/event-text.ts";
 import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import { Pace } from "../common/pace.ts";

@@ -1,5 +1,5 @@
-import { EVENT_TEXTS, eventText, sizeText } from "../common/event-text.ts";
-import { printableLines } from "../common/printable.ts";
+import { EVENT_TEXTS, eventText, sizeText } from "../common/text/event-text.ts";
+import { printableLines } from "../common/text/printable.ts";
 import { adminText } from "./admin-text.ts";
 
 /** One line of a node's JSON log. */

@@ -1,9 +1,9 @@
 import type { Cancel } from "../common/ports.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
 import { type Problem, problemsOf } from "../runtime/observers/problems.ts";
-import { BareFileSystem } from "../storage/node-file-system.ts";
-import { FileWatch } from "../storage/node-file-watch.ts";
-import type { HeldFolder } from "../storage/node-held-folder.ts";
+import { BareFileSystem } from "../storage/system/file-system.ts";
+import { FileWatch } from "../storage/system/file-watch.ts";
+import type { HeldFolder } from "../storage/system/held-folder.ts";
 import type { NodeLogger } from "./node-logger.ts";
 
 const INTERVAL_MS = 4000;

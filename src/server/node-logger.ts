@@ -1,6 +1,6 @@
 import { createRequire } from "node:module";
 import type * as pinoLibrary from "pino";
-import { printableLines } from "../common/printable.ts";
+import { printableLines } from "../common/text/printable.ts";
 import { guardStderr } from "../common/system-stderr.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import { LineOutput, missingLines } from "./line-output.ts";

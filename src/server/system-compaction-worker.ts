@@ -5,8 +5,8 @@ import { compressFile, type CompressionResult } from "../storage/compaction/comp
 import { type CompactionResult, runCompaction } from "../storage/compaction/run.ts";
 import { inflatingFileSystem } from "../storage/compression/inflating-file-system.ts";
 import { aesCipher } from "../storage/encryption/aes-gcm.ts";
-import { BareFileSystem } from "../storage/node-file-system.ts";
-import { HeldFolder } from "../storage/node-held-folder.ts";
+import { BareFileSystem } from "../storage/system/file-system.ts";
+import { HeldFolder } from "../storage/system/held-folder.ts";
 import { batchCodec } from "../wire/records/record-batch.ts";
 import {
   failureOf,

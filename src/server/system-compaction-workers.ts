@@ -11,7 +11,7 @@ import type {
   CompressionResult,
   CompressionTask,
 } from "../storage/compaction/index.ts";
-import type { FolderHandle } from "../storage/node-held-folder.ts";
+import type { FolderHandle } from "../storage/system/held-folder.ts";
 import { breaksAtStart, WITHOUT_DEBUGGER } from "./debugger.ts";
 
 /** This relative path works from `src/server/`, `dist/server/` and `dist/bin/`. */

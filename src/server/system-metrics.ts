@@ -1,7 +1,7 @@
 import { performance } from "node:perf_hooks";
 import { FRAME_VERSION } from "../common/frame.ts";
 import type { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
-import { diskSizeOf } from "../storage/node-disk-space.ts";
+import { diskSizeOf } from "../storage/system/disk-space.ts";
 
 /** If the metrics are read more often than this, they show the value of the last window. */
 const SHORTEST_WINDOW_MS = 1000;

@@ -11,7 +11,7 @@ import {
   type NamedLog,
   sequenceOf,
 } from "../common/log-id.ts";
-import { nearest } from "../common/nearest.ts";
+import { nearest } from "../common/text/nearest.ts";
 import { partitionOf, partitionsOf } from "../common/partition-name.ts";
 import { Scope, sleep } from "../common/scope.ts";
 import { ALL_RIGHTS, grants, needText, type RightKind } from "../runtime/config/rights.ts";

@@ -11,7 +11,7 @@ import {
   type Promotion,
   withoutMember,
 } from "../common/membership.ts";
-import { InvalidValue, isReachable, parseAddress, parseName } from "../runtime/config/quantity.ts";
+import { InvalidValue, isReachable, parseAddress, parseName } from "../common/text/quantity.ts";
 import { chosenLeaders } from "../runtime/features/named-logs/preferred-leaders.ts";
 import type { MembersApi } from "../runtime/replica/members/members-api.ts";
 import type {

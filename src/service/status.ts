@@ -18,7 +18,7 @@ import type {
   WireTraceEvent,
 } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
-import { pageOf } from "../wire/answers/segment-pages.ts";
+import { pageOf } from "../answers/segment-pages.ts";
 import type { ServiceContext } from "./context.ts";
 
 /** Handles `Status`: returns the status of this node, or of all members sorted by name. */

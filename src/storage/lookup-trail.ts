@@ -1,4 +1,4 @@
-import { timeText } from "../common/event-text.ts";
+import { timeText } from "../common/text/event-text.ts";
 import type { LookupStep } from "../common/scene/scene.ts";
 import type { File } from "./disk/file-system.ts";
 import { nameOf } from "./disk/layout.ts";

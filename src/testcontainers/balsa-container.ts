@@ -2,7 +2,7 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import type { StartedNetwork } from "testcontainers";
 import { warn } from "../client/client-warnings.ts";
-import { shownOption } from "../client/producer/append-arguments.ts";
+import { shownOption } from "../client/shown-values.ts";
 import { invalid } from "../common/errors.ts";
 import type { LogSettings } from "../common/log-settings.ts";
 import { checkSize } from "../testing/arguments.ts";

@@ -1,4 +1,4 @@
-import { joinNames } from "../common/event-text.ts";
+import { joinNames } from "../common/text/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { failpointText } from "../common/moment-text.ts";
 import type { FailpointAction, MomentName } from "../common/moments.ts";

@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
-import { shownOption } from "../client/producer/append-arguments.ts";
+import { shownOption } from "../client/shown-values.ts";
 import { isPromise } from "../common/realms.ts";
 import type { StateCallOptions } from "../embedding/state-machine.ts";
 

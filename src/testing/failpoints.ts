@@ -1,6 +1,6 @@
 // The part of `failAt` that the simulated and the real test cluster share: its types, the checks of
 // its arguments, and the object that it returns.
-import { shownOption } from "../client/producer/append-arguments.ts";
+import { shownOption } from "../client/shown-values.ts";
 import { rejectUnknownOptions } from "../client/usage-warnings.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { checkLogName } from "../common/log-id.ts";
@@ -17,7 +17,7 @@ import {
   type MomentName,
   placeText,
 } from "../common/moments.ts";
-import { nearest } from "../common/nearest.ts";
+import { nearest } from "../common/text/nearest.ts";
 import type { Cancel } from "../common/ports.ts";
 import { deferred } from "../common/promises.ts";
 import { checkDuration, DEFAULT_TIMEOUT_MS } from "./arguments.ts";

@@ -2,7 +2,7 @@
 // simulated and the real test cluster have. All checks throw a LogError with the code
 // INVALID_ARGUMENT, unless they say otherwise.
 import type { DiskFault } from "../chaos/disk-switch.ts";
-import { shownOption } from "../client/producer/append-arguments.ts";
+import { shownOption } from "../client/shown-values.ts";
 import { rejectUnknownOptions } from "../client/usage-warnings.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";

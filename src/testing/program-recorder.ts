@@ -1,4 +1,4 @@
-import { printable } from "../common/printable.ts";
+import { printable } from "../common/text/printable.ts";
 import type { ProgramState } from "../common/scene/test-recording.ts";
 import type { TraceFacts } from "../common/trace.ts";
 import { type CallSite, sourceLineOf } from "./call-site.ts";

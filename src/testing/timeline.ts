@@ -1,7 +1,7 @@
-import { eventText, joinNames } from "../common/event-text.ts";
+import { eventText, joinNames } from "../common/text/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { offsetsText } from "../common/moment-text.ts";
-import { printable } from "../common/printable.ts";
+import { printable } from "../common/text/printable.ts";
 import { isOfTest, type RunEvent, testEventText } from "../common/scene/test-recording.ts";
 
 /** Events that become one line, because they are alike and no fault lies between them. */

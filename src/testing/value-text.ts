@@ -2,7 +2,7 @@
 // every key of a huge object, and shows a record's bytes in hex and an error with its stack.
 import { types } from "node:util";
 import type { LogRecord } from "../client/record.ts";
-import { printable } from "../common/printable.ts";
+import { printable } from "../common/text/printable.ts";
 
 const MAX_LENGTH = 80;
 const MAX_DEPTH = 3;

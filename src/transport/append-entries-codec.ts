@@ -43,7 +43,7 @@ export function toAppendEntriesResponse(
     diskLow,
     wallMs,
     readersWait,
-    handicap: result.handicap,
+    unfitness: result.unfitness,
   };
   return firstFaulty === undefined ? whole : { ...whole, firstFaulty };
 }
@@ -65,7 +65,7 @@ export function fromAppendEntriesResponse(response: AppendEntriesResponse): Peer
     readRound,
     diskLow,
     readersWait: response.readersWait || undefined,
-    handicap: response.handicap,
+    unfitness: response.unfitness,
     ...(firstFaulty === undefined ? {} : { firstFaulty: firstFaulty as LogIndex }),
   };
   return { message, frames: [], prevChain: 0, clockMs: unlessZero(response.wallMs) };

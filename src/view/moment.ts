@@ -1,5 +1,5 @@
 import { hasMajority, majorityOf } from "../common/membership.ts";
-import { joinNames } from "../common/event-text.ts";
+import { joinNames } from "../common/text/event-text.ts";
 import type {
   AppendRecord,
   EventRecord,

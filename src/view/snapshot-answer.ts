@@ -1,4 +1,4 @@
-import { sizeText } from "../common/event-text.ts";
+import { sizeText } from "../common/text/event-text.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import type { TriggerSnapshotResponse } from "../wire/messages/admin-messages.ts";
 

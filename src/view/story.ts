@@ -6,7 +6,7 @@ import {
   RECOVERING,
   readsText,
   text as factText,
-} from "../common/event-text.ts";
+} from "../common/text/event-text.ts";
 import { failpointText, type FiredFailpoint, offsetsText } from "../common/moment-text.ts";
 import type { EventRecord, MessageRecord } from "../common/scene/scene.ts";
 import { testEventText } from "../common/scene/test-recording.ts";

@@ -10,7 +10,7 @@ import type { DiskFault } from "../../src/chaos/disk-switch.ts";
 import { DiskSwitches, SWITCH_VARIABLE } from "../../src/chaos/disk-switch.ts";
 import { until } from "../support/until.ts";
 
-const FILE_SYSTEM = pathToFileURL(repositoryPath("dist/storage/node-file-system.js")).href;
+const FILE_SYSTEM = pathToFileURL(repositoryPath("dist/storage/system/file-system.js")).href;
 /**
  * For each line of input, runs one operation on the production file system and prints the result.
  */

@@ -8,7 +8,7 @@ import { SimRemoteStore } from "../../src/sim/cluster/remote-store.ts";
 import type { SimDisk } from "../../src/sim/disk/index.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
 import { LogsCluster } from "../runtime/features/named-logs/logs-cluster.ts";
-import { corrupt, lastDisk, replicaOf, stopped } from "../runtime/offline/rescue/rescue-steps.ts";
+import { corrupt, lastDisk, replicaOf, stopped } from "../offline/rescue/rescue-steps.ts";
 import { testKey } from "../support/encryption.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 

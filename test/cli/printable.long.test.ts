@@ -1,7 +1,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { printable, printableLines } from "../../src/common/printable.ts";
+import { printable, printableLines } from "../../src/common/text/printable.ts";
 import { BALSA, balsaProcess } from "./run-balsa.ts";
 import { SingleNode } from "./single-node.ts";
 

@@ -21,7 +21,7 @@ import { PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { loadConfig } from "../../src/server/node-config.ts";
 import { quietLogger } from "../../src/server/node-logger.ts";
 import { runNode } from "../../src/server/node-process.ts";
-import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
+import { openRemoteStore } from "../../src/storage/system/remote-store.ts";
 import type { RemoteStore } from "../../src/storage/remote/remote-store.ts";
 import { ViewServer } from "../../src/view/server.ts";
 import { portLimits } from "../../src/wire/ports/port-limits.ts";

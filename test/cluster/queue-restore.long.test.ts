@@ -6,7 +6,7 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { balsaAt } from "../support/cluster-commands.ts";
 import { type Client, codecs, connect, type Job } from "../../src/index.ts";
 import { listBackups, logsOf, storedPath } from "../../src/storage/backup/backup-folder.ts";
-import { nodeFileSystem } from "../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../src/storage/system/file-system.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { StockWorker } from "../support/stock-worker.ts";
 import { eventually } from "../support/until.ts";

@@ -15,7 +15,7 @@ import { LogError, withHint } from "../../src/common/errors.ts";
 import { systemRandom } from "../../src/common/system-ports.ts";
 import { open } from "../../src/embedding/open.ts";
 import { openDataDirectory } from "../../src/storage/data-directory.ts";
-import { bareFileSystem } from "../../src/storage/node-file-system.ts";
+import { bareFileSystem } from "../../src/storage/system/file-system.ts";
 import { DirectorySpace } from "../../src/storage/disk/reserve.ts";
 import type { Log } from "../../src/index.ts";
 

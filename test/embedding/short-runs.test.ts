@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { open } from "../../src/embedding/open.ts";
 import { byteLengthOf } from "../../src/storage/disk/file-system.ts";
 import { GROUPS_BEFORE_JOURNAL } from "../../src/storage/journal/node-journal.ts";
-import { NodeFile } from "../../src/storage/node-file-system.ts";
+import { NodeFile } from "../../src/storage/system/file-system.ts";
 import { temporaryFolder } from "../support/also-on-open.ts";
 import { eventually } from "../support/until.ts";
 

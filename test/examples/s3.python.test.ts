@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { openRemoteStore } from "../../src/storage/node-remote-store.ts";
+import { openRemoteStore } from "../../src/storage/system/remote-store.ts";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { appendFileTo } from "../../scripts/support/cluster-commands.ts";
 import { copyOf, membersOf } from "../support/cluster-state.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LEAVE_GROUP } from "../../src/kafka/protocol/groups.ts";
-import { readerControls } from "../../src/runtime/offline/offline-entries.ts";
+import { readerControls } from "../../src/offline/offline-entries.ts";
 import { leaveFree } from "../../src/sim/faults/disk-faults.ts";
 import { lowBytes, type SimulationOptions } from "../../src/sim/options.ts";
 import { decodeStateImage, encodeStateImage } from "../../src/statemachine/log-state.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { randomInteger, seededRandom } from "../../src/common/ports.ts";
-import { LineSplitter } from "../../src/wire/records/line-splitter.ts";
+import { LineSplitter } from "../../src/input/line-splitter.ts";
 import { type Finished, RunningBalsa } from "../cli/run-balsa.ts";
 
 export type Body = Readonly<Record<string, unknown>>;

@@ -26,9 +26,9 @@ describe("A resting follower", () => {
     [
       "a nearly full disk",
       { type: "diskSpaceChanged", low: true, hasAllowance: true },
-      { handicap: lowDisk.bit },
+      { unfitness: lowDisk.bit },
     ],
-    ["unfitness", { type: "fitnessChanged", unfitness: corruption.bit }, { handicap: 8 }],
+    ["unfitness", { type: "fitnessChanged", unfitness: corruption.bit }, { unfitness: 8 }],
     ["a waiting reader", { type: "readersChanged", waiting: true }, { readersWait: true }],
     ["its position", { type: "woken" }, { matchIndex: 3 }],
   ])("reports %s in its first answer after it wakes", (_news, event, answer) => {

@@ -2,14 +2,14 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import { Rescue } from "../../src/runtime/offline/rescue/rescue.ts";
+import { Rescue } from "../../src/offline/rescue/rescue.ts";
 import type { SimHost } from "../../src/sim/cluster/host.ts";
 import { stopCleanly } from "../../src/sim/matrix/cluster-image.ts";
 import { verify } from "../storage/support/written-disk.ts";
 import { LogsCluster } from "./features/named-logs/logs-cluster.ts";
 import { RemoteCluster } from "./replica/features/remote-storage/remote-cluster.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
-import { gathered, putBack } from "./offline/rescue/copied-directories.ts";
+import { gathered, putBack } from "../offline/rescue/copied-directories.ts";
 
 const RECORDS = 15;
 

@@ -10,7 +10,7 @@ it("reports all lines of a wholly tested file as covered", () => {
   const folder = mkdtempSync(join(tmpdir(), "balsa-coverage-"));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
   const words = [
-    ...["node_modules/vitest/vitest.mjs", "run", "test/common/nearest.test.ts", "--coverage"],
+    ...["node_modules/vitest/vitest.mjs", "run", "test/common/text/nearest.test.ts", "--coverage"],
     ...["--coverage.reporter=json-summary", `--coverage.reportsDirectory=${folder}`],
   ];
   // The other variables would make this run add to the reports of the outer one.
@@ -19,6 +19,6 @@ it("reports all lines of a wholly tested file as covered", () => {
   expect(status, stdout + stderr).toBe(0);
   const text = readFileSync(join(folder, "coverage-summary.json"), "utf8");
   const { total: _total, ...files } = JSON.parse(text) as Summary;
-  expect(files[resolve("src/common/nearest.ts")]?.lines.pct).toBe(100);
+  expect(files[resolve("src/common/text/nearest.ts")]?.lines.pct).toBe(100);
   expect(Object.keys(files).filter((path) => !path.startsWith(resolve("src")))).toEqual([]);
 });

@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { LostFiles } from "../../src/server/lost-files.ts";
 import type { NodeLogger } from "../../src/server/node-logger.ts";
-import type { HeldFolder } from "../../src/storage/node-held-folder.ts";
+import type { HeldFolder } from "../../src/storage/system/held-folder.ts";
 
 it("keeps looking for lost files under jsdom, where a timer is a number", async () => {
   const timers: (() => void)[] = [];

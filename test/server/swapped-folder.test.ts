@@ -9,7 +9,7 @@ import { open } from "../../src/embedding/open.ts";
 import type { Log } from "../../src/index.ts";
 import { LogNode } from "../../src/runtime/node.ts";
 import { setMomentHook } from "../../src/server/moment-hook.ts";
-import { nodeFileSystem } from "../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../src/storage/system/file-system.ts";
 import { isCorruption, noCounts, verifyDataDirectory } from "../../src/storage/recovery/verify.ts";
 import { contentsOf } from "../support/folder-contents.ts";
 import { eventually } from "../support/until.ts";

@@ -7,7 +7,7 @@ import type { Worker } from "node:worker_threads";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { SimDisk } from "../../src/sim/disk/index.ts";
 import type { CompactionWorkers } from "../../src/storage/compaction/index.ts";
-import { nodeFileSystem } from "../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../src/storage/system/file-system.ts";
 import {
   compactAll,
   FakeHardState,

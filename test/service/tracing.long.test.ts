@@ -15,7 +15,7 @@ import { connect } from "../../src/index.ts";
 import { resolveConfig } from "../../src/runtime/config/config-file.ts";
 import { LogNode } from "../../src/runtime/node.ts";
 import { startService } from "../../src/service/server.ts";
-import { nodeFileSystem } from "../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../src/storage/system/file-system.ts";
 import { GrpcPeerTransport } from "../../src/transport/grpc-peer-transport.ts";
 import { logService, raftService } from "../../src/wire/protos.ts";
 import type { Method } from "../../src/wire/method.ts";

@@ -3,8 +3,8 @@ import type { Admin } from "../../src/client/admin/admin.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import type { RequestOf, UnaryName } from "../../src/wire/call-network.ts";
-import { lagText, positionOf } from "../../src/wire/answers/group-position.ts";
-import { confirmUnlisted } from "../../src/wire/answers/unlisted-node.ts";
+import { lagText, positionOf } from "../../src/answers/group-position.ts";
+import { confirmUnlisted } from "../../src/answers/unlisted-node.ts";
 import { LogsCluster } from "../runtime/features/named-logs/logs-cluster.ts";
 
 const LOCAL = "CONSISTENCY_LOCAL";

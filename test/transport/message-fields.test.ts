@@ -29,7 +29,7 @@ const FULL: FullMessages = {
     conflict: { prevLogIndex: LogIndex(9), conflictTerm: Term(2), conflictIndex: LogIndex(5) },
     firstFaulty: LogIndex(8),
     readersWait: true,
-    handicap: 1,
+    unfitness: 1,
   },
   TimeoutNow: { type: "TimeoutNow", term },
   ReadIndex: { type: "ReadIndex", term, requestId: 9 },

@@ -3,7 +3,7 @@ import type { Query, RecordsPicture, WholeRecord } from "../../src/common/scene/
 import { askNode } from "../../src/sim/sandbox/scene-probe.ts";
 import type { LogSettings } from "../../src/statemachine/settings.ts";
 import { Search } from "../../src/view/page/records/search.ts";
-import { keyBytes, rowOf, TextFinder } from "../../src/wire/answers/record-text.ts";
+import { keyBytes, rowOf, TextFinder } from "../../src/answers/record-text.ts";
 import type { LogRecord } from "../../src/wire/messages/log-messages.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
 

@@ -165,11 +165,11 @@ export const REPLAY_BUGS: readonly Mutant[] = [
     breaks: "The rescue of the only survivor fails.",
     edits: [
       {
-        file: "runtime/offline/rescue/renew-log.ts",
+        file: "offline/rescue/renew-log.ts",
         find: "  if (cutAt !== undefined) await giveUpCommit(opened, cutAt.index);\n",
         replace: "",
       },
     ],
-    test: "test/runtime/offline/rescue/rescue.long.test.ts",
+    test: "test/offline/rescue/rescue.long.test.ts",
   },
 ];

@@ -2,7 +2,7 @@ import type { Mutant } from "../mutant.ts";
 
 const COMMON = {
   source: "the rescue of Balsa 0.4.0, and its relatives",
-  test: "test/runtime/offline/rescue/claims.long.test.ts",
+  test: "test/offline/rescue/claims.long.test.ts",
 };
 
 /** Bugs in which a rescue, or the node after it, claims more than was kept. */
@@ -14,7 +14,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "No node can join the rescued one.",
     edits: [
       {
-        file: "runtime/offline/rescue/log-rescue.ts",
+        file: "offline/rescue/log-rescue.ts",
         find: "repairCheckpoint(opened, beside)",
         replace: "repairCheckpoint(opened, [])",
       },
@@ -27,7 +27,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "It says that nothing is lost, and lacks acknowledged records.",
     edits: [
       {
-        file: "runtime/offline/rescue/evidence.ts",
+        file: "offline/rescue/evidence.ts",
         find: "known.diskId === disk?.diskId;",
         replace: "disk !== undefined;",
       },
@@ -40,7 +40,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "It says that nothing is lost without a majority.",
     edits: [
       {
-        file: "runtime/offline/rescue/evidence.ts",
+        file: "offline/rescue/evidence.ts",
         find: "stranger ?? oldCopy;",
         replace: "stranger;",
       },
@@ -53,7 +53,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "The records of one history are dropped without a word.",
     edits: [
       {
-        file: "runtime/offline/rescue/evidence.ts",
+        file: "offline/rescue/evidence.ts",
         find: "!== committed.term) return true;",
         replace: "!== committed.term) return false;",
       },
@@ -66,7 +66,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "The operator does not learn of the other history.",
     edits: [
       {
-        file: "runtime/offline/rescue/log-rescue.ts",
+        file: "offline/rescue/log-rescue.ts",
         find: "one.history?.hasConflict === true || ",
         replace: "",
       },
@@ -101,12 +101,12 @@ export const RESCUE_BUGS: readonly Mutant[] = [
   {
     ...COMMON,
     name: "cut-is-not-saved",
-    test: "test/runtime/offline/rescue/interrupted-cut.long.test.ts",
+    test: "test/offline/rescue/interrupted-cut.long.test.ts",
     title: "a repeated rescue forgets what the interrupted one has cut",
     breaks: "Records in the remote storage cannot be read.",
     edits: [
       {
-        file: "runtime/offline/rescue/cut.ts",
+        file: "offline/rescue/cut.ts",
         find: "cut.last.index) === cut.last.term)",
         replace: "cut.last.index) !== 0)",
       },
@@ -117,7 +117,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     name: "cut-skips-corrupt-creation",
     title: "a rescue lists the logs that follow a corrupt creation",
     breaks: "A log that nobody has deleted counts as deleted.",
-    edits: [{ file: "runtime/offline/rescue/cut.ts", find: "unknown > 0 }", replace: "false }" }],
+    edits: [{ file: "offline/rescue/cut.ts", find: "unknown > 0 }", replace: "false }" }],
   },
   {
     ...COMMON,
@@ -221,7 +221,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "A topic keeps records for longer than its operator believes.",
     edits: [
       {
-        file: "runtime/offline/rescue/rescue.ts",
+        file: "offline/rescue/rescue.ts",
         find: "settingsWarnings(kept)",
         replace: "settingsWarnings([])",
       },
@@ -234,7 +234,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "Retention deletes records that the plan has promised.",
     edits: [
       {
-        file: "runtime/offline/rescue/topic-settings.ts",
+        file: "offline/rescue/topic-settings.ts",
         find: "all.reduce(widestRetention)",
         replace: "all.slice(0, 1).reduce(widestRetention)",
       },
@@ -247,7 +247,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
     breaks: "The plan says that no acknowledged record is lost.",
     edits: [
       {
-        file: "runtime/offline/rescue/named-copies.ts",
+        file: "offline/rescue/named-copies.ts",
         find: "displaced.includes(id)",
         replace: "displaced.includes(id, 1)",
       },
@@ -270,13 +270,13 @@ export const RESCUE_BUGS: readonly Mutant[] = [
   },
   {
     source: "a rescue that erased the intact records after a corrupt one",
-    test: "test/runtime/offline/rescue/kept-entries.test.ts",
+    test: "test/offline/rescue/kept-entries.test.ts",
     name: "rescue-erases-what-it-cuts",
     title: "a rescue keeps no copy of the segments that it cuts",
     breaks: "The only copy of intact records is gone.",
     edits: [
       {
-        file: "runtime/offline/rescue/kept-entries.ts",
+        file: "offline/rescue/kept-entries.ts",
         find: "lastIndex >= index",
         replace: "lastIndex < index",
       },

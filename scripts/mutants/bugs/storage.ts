@@ -279,13 +279,13 @@ export const STORAGE_BUGS: readonly Mutant[] = [
     breaks: "The call writes or deletes in the next folder that gets the same number.",
     edits: [
       {
-        file: "storage/node-held-folder.ts",
+        file: "storage/system/held-folder.ts",
         find: "    this.#closed = true;\n    await this.#closeIfUnused();\n",
         replace:
           "    this.#closed = true;\n    this.#calls = 0;\n    await this.#closeIfUnused();\n",
       },
     ],
-    test: "test/storage/node-held-folder.test.ts",
+    test: "test/storage/system/held-folder.test.ts",
   },
   {
     name: "unmounted-is-empty",

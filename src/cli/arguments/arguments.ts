@@ -1,7 +1,7 @@
 import yargs, { type Argv, type Options } from "yargs";
 import { assert } from "../../common/assert.ts";
-import { nearest } from "../../common/nearest.ts";
-import { InvalidValue, parseSwitch } from "../../runtime/config/quantity.ts";
+import { nearest } from "../../common/text/nearest.ts";
+import { InvalidValue, parseSwitch } from "../../common/text/quantity.ts";
 import {
   argumentName,
   badUsage,

@@ -1,5 +1,5 @@
-import { timeText } from "../../common/event-text.ts";
-import { InvalidValue, parseDurationMs, quoted } from "../../runtime/config/quantity.ts";
+import { timeText } from "../../common/text/event-text.ts";
+import { InvalidValue, parseDurationMs, quoted } from "../../common/text/quantity.ts";
 import { readFromIn } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 

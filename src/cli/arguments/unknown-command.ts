@@ -1,4 +1,4 @@
-import { nearest } from "../../common/nearest.ts";
+import { nearest } from "../../common/text/nearest.ts";
 import { badUsage, helpHint, type CommandGroup } from "../command.ts";
 import type { Failure } from "../failure.ts";
 

@@ -4,8 +4,8 @@ import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import { RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { readTime } from "../arguments/time.ts";
-import { JsonObjects } from "../../wire/records/json-objects.ts";
-import { JsonRecords } from "../../wire/records/json-records.ts";
+import { JsonObjects } from "../../input/json-objects.ts";
+import { JsonRecords } from "../../input/json-records.ts";
 import {
   BATCH_RECORDS,
   batchesOfLines,
@@ -15,11 +15,11 @@ import {
 } from "../records/append-input.ts";
 import { importFailure, importWarning } from "../records/append-report.ts";
 import { OutageNotice, startWhenUp } from "../records/outage.ts";
-import { InvalidValue, parseDurationMs } from "../../runtime/config/quantity.ts";
+import { InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
 import { type ArgumentsOf, defineCommand, integer, type OutputArguments } from "../command.ts";
 import { Failure, invalidValue } from "../failure.ts";
-import { formatCount, sizeText } from "../../common/event-text.ts";
+import { formatCount, sizeText } from "../../common/text/event-text.ts";
 import { pluralize } from "../output/numbers.ts";
 import { parseKeyOffset } from "../records/read-position.ts";
 import { parseByte } from "../records/record-text.ts";

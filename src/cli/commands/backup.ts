@@ -1,16 +1,12 @@
 import type { Client } from "../../client/index.ts";
-import { sizeText } from "../../common/event-text.ts";
+import { sizeText } from "../../common/text/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
 import { urlProblem } from "../../common/url-as-path.ts";
-import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import {
-  historiesOf,
-  SEPARATE_HISTORIES,
-  whyNoNewest,
-} from "../../runtime/offline/restore/histories.ts";
-import { planPruning, pruneBackups } from "../../runtime/offline/restore/prune-backups.ts";
-import { faultsOf } from "../../runtime/offline/restore/verify-backup.ts";
+import { parseDurationMs } from "../../common/text/quantity.ts";
+import { historiesOf, SEPARATE_HISTORIES, whyNoNewest } from "../../offline/restore/histories.ts";
+import { planPruning, pruneBackups } from "../../offline/restore/prune-backups.ts";
+import { faultsOf } from "../../offline/restore/verify-backup.ts";
 import { hideFromGit } from "../../server/git-ignore.ts";
 import {
   type Backup,
@@ -22,7 +18,7 @@ import {
   missingTexts,
 } from "../../storage/backup/backup-folder.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import {
   type ClusterArguments,
   clusterFlags,

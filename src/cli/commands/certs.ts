@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { replaceFile, replaceFiles } from "../../common/system-durable-file.ts";
 import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
-import { ageText, InvalidValue, parsePath } from "../../runtime/config/quantity.ts";
+import { ageText, InvalidValue, parsePath } from "../../common/text/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/tls/certificates.ts";
 import type { Authority, IssuedCertificate, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { makeDurable } from "../../common/system-durable-file.ts";
-import { formatDuration, parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
+import { formatDuration, parseDurationMs, parsePath } from "../../common/text/quantity.ts";
 import type { ChaosCluster } from "../../chaos/cluster.ts";
 import type { ChaosReport, CommandReport } from "../../chaos/report.ts";
 import type { ChaosOptions, ChaosResult } from "../../chaos/run.ts";

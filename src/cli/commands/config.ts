@@ -1,6 +1,6 @@
 import type { LogSettings } from "../../client/index.ts";
 import type { ResolvedSetting } from "../../runtime/config/config.ts";
-import { settingText } from "../../runtime/config/quantity.ts";
+import { settingText } from "../../common/text/quantity.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";

@@ -3,7 +3,7 @@ import { COMPACTED_FLAG, ENCRYPTED_FLAG, type FrameHeader, keyIdIn } from "../..
 import { imageParts } from "../../statemachine/log-state.ts";
 import type { Manifest } from "../../storage/compaction/manifest.ts";
 import type { PayloadCipher } from "../../storage/encryption/payload-cipher.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import {
   dumpCompacted,
   type DumpedFrame,
@@ -23,8 +23,8 @@ import { BufferedOutput } from "../output/buffered-output.ts";
 import { logFlag } from "../arguments/log-flag.ts";
 import type { OutputFormat } from "../output/output.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
-import { printable, printableLines } from "../../common/printable.ts";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { printable, printableLines } from "../../common/text/printable.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import { hasReaderLeft } from "../output/terminal.ts";
 
 export const dump = defineCommand({

@@ -1,6 +1,6 @@
 import type { Log, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
+import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/text/event-text.ts";
 import type { LocateRequest, LocateResponse } from "../../wire/messages/log-messages.ts";
 import type { ReadUntil as Target } from "../../wire/read-from.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
@@ -16,7 +16,7 @@ import { invalidValue } from "../failure.ts";
 import { printObject, write } from "../output/output.ts";
 import { offsetOrTime } from "../records/read-position.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 
 export const get = defineCommand({
   positionals: {

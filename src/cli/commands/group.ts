@@ -26,13 +26,13 @@ import {
   stoppedAdvice,
   noConsumerAdvice,
 } from "../health/group-advice.ts";
-import { formatCount } from "../../common/event-text.ts";
+import { formatCount } from "../../common/text/event-text.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
 import { exactName } from "../../common/partition-name.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { groupByKey, namesText, type NonEmptyArray, topicOf } from "../../common/topics.ts";
-import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
+import { lagAgeText, lagText, membersText, sourceText } from "../../answers/group-position.ts";
 import { say } from "../output/terminal.ts";
 import { parseFrom } from "../records/read-position.ts";
 

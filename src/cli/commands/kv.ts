@@ -7,7 +7,7 @@ import { BufferedOutput } from "../output/buffered-output.ts";
 import { type OutputFormat, printObject, write } from "../output/output.ts";
 import { offsetOrTime, parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { exitWhenReaderLeaves, forStdout, say } from "../output/terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;

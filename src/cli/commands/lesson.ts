@@ -3,7 +3,7 @@ import { Readable } from "node:stream";
 import type { ReadableStream } from "node:stream/web";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { SceneHead, SceneRecord } from "../../common/scene/scene.ts";
-import { nearest } from "../../common/nearest.ts";
+import { nearest } from "../../common/text/nearest.ts";
 import { SceneHistory } from "../../view/history.ts";
 import { COURSE, LessonRun } from "../../view/lessons/course.ts";
 import type { Lesson, LessonStep } from "../../view/lessons/lesson.ts";

@@ -16,7 +16,7 @@ import { defineCommand, integer } from "../command.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { logNameIn } from "../arguments/log-flag.ts";
 import { pluralize } from "../output/numbers.ts";
-import { formatCount } from "../../common/event-text.ts";
+import { formatCount } from "../../common/text/event-text.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
 import { notesOn } from "../settings/deleting-settings.ts";
 import { assignment, SETTING_NAMES, valueText } from "../settings/settings-text.ts";

@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { deferred } from "../../common/promises.ts";
 import { systemClock, systemRandom, systemScheduler } from "../../common/system-ports.ts";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT } from "../failure.ts";
 import { exitBecause, exitOnUnexpected } from "../node-exit.ts";
-import { LineSplitter } from "../../wire/records/line-splitter.ts";
+import { LineSplitter } from "../../input/line-splitter.ts";
 import { logFormatFlag } from "./start.ts";
 import { onStopSignal } from "../stop-signals.ts";
 import { exitWhenReaderLeaves } from "../output/terminal.ts";
@@ -47,7 +47,7 @@ export const maelstrom = defineCommand({
     exitWhenReaderLeaves();
     const [{ MaelstromNode }, { nodeFileSystem }, { openNodeLogger }] = await Promise.all([
       import("../../maelstrom/maelstrom-node.ts"),
-      import("../../storage/node-file-system.ts"),
+      import("../../storage/system/file-system.ts"),
       import("../../server/node-logger.ts"),
     ]);
 

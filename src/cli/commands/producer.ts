@@ -1,7 +1,7 @@
 import type { NamedProducer } from "../../client/index.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
-import { formatCount } from "../../common/event-text.ts";
+import { formatCount } from "../../common/text/event-text.ts";
 import { type Column, printRows } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 

@@ -1,8 +1,8 @@
 import type { Client, Log, QueueInfo } from "../../client/index.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { defineCommand } from "../command.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";

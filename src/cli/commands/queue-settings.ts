@@ -1,10 +1,10 @@
 import type { QueueRate } from "../../client/index.ts";
 import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
-import { formatCount } from "../../common/event-text.ts";
+import { formatCount } from "../../common/text/event-text.ts";
 import { printObject } from "../output/output.ts";
 import { parseRate, rateText } from "../queues/rate.ts";
 

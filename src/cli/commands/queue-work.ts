@@ -16,9 +16,9 @@ import {
   WORKER_DEFAULTS,
 } from "../../common/limits.ts";
 import { exactName } from "../../common/partition-name.ts";
-import { printable } from "../../common/printable.ts";
-import { formatDuration, InvalidValue, parseDurationMs } from "../../runtime/config/quantity.ts";
-import { JsonRecords } from "../../wire/records/json-records.ts";
+import { printable } from "../../common/text/printable.ts";
+import { formatDuration, InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
+import { JsonRecords } from "../../input/json-records.ts";
 import { chosenLog, logNameIn } from "../arguments/log-flag.ts";
 import { type ArgumentsOf, defineCommand, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";

@@ -1,5 +1,5 @@
 import { join, LOGS_DIRECTORY } from "../../storage/disk/layout.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { COPY_AGAIN, FROM_BACKUP, withoutPeers } from "../../storage/recovery/finding.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import {
@@ -11,7 +11,7 @@ import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import { RESCUE_ALONE, START_EMPTY } from "../../storage/disk/corruption.ts";
 import { defineCommand } from "../command.ts";
 import { messageAbout } from "../../common/log-hints.ts";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import { logsIn, onlyLogFlag } from "../directories/directory-logs.ts";
 import { isOnlyMember } from "../directories/directory-state.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";

@@ -5,11 +5,11 @@ import {
   InvalidValue,
   parseDurationMs,
   parseSizeBytes,
-} from "../../runtime/config/quantity.ts";
+} from "../../common/text/quantity.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { defineCommand, integer } from "../command.ts";
 import { chosenLog, logFlag, topicOption } from "../arguments/log-flag.ts";
-import { formatCount, sizeText } from "../../common/event-text.ts";
+import { formatCount, sizeText } from "../../common/text/event-text.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 

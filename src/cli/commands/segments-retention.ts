@@ -1,5 +1,5 @@
-import { sizeText } from "../../common/event-text.ts";
-import { parseDurationMs, parseSizeBytes } from "../../runtime/config/quantity.ts";
+import { sizeText } from "../../common/text/event-text.ts";
+import { parseDurationMs, parseSizeBytes } from "../../common/text/quantity.ts";
 import { bytesOf } from "../../runtime/replica/truncation/retention.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";

@@ -3,7 +3,7 @@ import { chosenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { formatCount, sizeText } from "../../common/event-text.ts";
+import { formatCount, sizeText } from "../../common/text/event-text.ts";
 import { neededKeys } from "../directories/needed-keys.ts";
 import { pluralize } from "../output/numbers.ts";
 import { type Column, printObject, printOfTopic, printRows } from "../output/output.ts";

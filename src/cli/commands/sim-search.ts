@@ -1,5 +1,5 @@
 import { availableParallelism } from "node:os";
-import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { parseDurationMs } from "../../common/text/quantity.ts";
 import type { Summary } from "../../sim/campaign/summary.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import { defineCommand, integer } from "../command.ts";

@@ -1,6 +1,6 @@
 import { access } from "node:fs/promises";
 import { readTextFile } from "../../common/system-text-file.ts";
-import { parseDurationMs } from "../../runtime/config/quantity.ts";
+import { parseDurationMs } from "../../common/text/quantity.ts";
 import type { Failure as Found } from "../../sim/campaign/summary.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
 import {

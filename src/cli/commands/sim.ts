@@ -1,6 +1,6 @@
 import { writeFile } from "node:fs/promises";
 import { makeDurable } from "../../common/system-durable-file.ts";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import type { TraceFile } from "../../sim/campaign/trace-file.ts";
 import { skippedText } from "../../sim/checkers/check.ts";
 import { replayLine } from "../../sim/options.ts";

@@ -2,7 +2,7 @@ import type { MemberSnapshots } from "../../client/admin/segments.ts";
 import { bytesOf } from "../../runtime/replica/truncation/retention.ts";
 import { decodeStateImage } from "../../statemachine/log-state.ts";
 import type { Manifest } from "../../storage/compaction/manifest.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { type SnapshotFile, snapshotFiles } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
@@ -10,8 +10,8 @@ import { type LogCommandArguments, logFlags, withLog } from "../connection/clust
 import { defineCommand } from "../command.ts";
 import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts";
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
-import { formatCount, sizeText } from "../../common/event-text.ts";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { formatCount, sizeText } from "../../common/text/event-text.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import { chosenLog, logFlag } from "../arguments/log-flag.ts";
 import { pluralize, transferText } from "../output/numbers.ts";
 import {

@@ -1,11 +1,11 @@
 import { sleep } from "../../common/scope.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
 import { shortFailure } from "../../common/connection-failures.ts";
-import { elapsedText } from "../../common/event-text.ts";
+import { elapsedText } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
-import { parseDurationMs } from "../../runtime/config/quantity.ts";
-import { throwIfLost } from "../../wire/answers/lost-log.ts";
+import { parseDurationMs } from "../../common/text/quantity.ts";
+import { throwIfLost } from "../../answers/lost-log.ts";
 import type { WireListedLog, WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { leaderOf, whyNoneIsElected } from "../connection/cluster-client.ts";
 import {

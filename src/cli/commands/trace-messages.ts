@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { LogError } from "../../common/errors.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import type { TraceFacts } from "../../common/trace.ts";
 import { refusalText } from "../../view/vote-refusals.ts";
 import { callNode, NodeConnections } from "../../wire/grpc/calls.ts";

@@ -8,8 +8,8 @@ import {
   type TraceEventName,
   type TraceFacts,
 } from "../../common/trace.ts";
-import { nearest } from "../../common/nearest.ts";
-import { parseDurationMs, parsePath } from "../../runtime/config/quantity.ts";
+import { nearest } from "../../common/text/nearest.ts";
+import { parseDurationMs, parsePath } from "../../common/text/quantity.ts";
 import type { SimulationEvent } from "../../sim/cluster/simulation.ts";
 import type { TraceResponse } from "../../wire/messages/log-messages.ts";
 import type { Access } from "../../wire/tls/identity.ts";

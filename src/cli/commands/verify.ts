@@ -1,8 +1,8 @@
-import { sizeText } from "../../common/event-text.ts";
+import { sizeText } from "../../common/text/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
-import { openRemoteStore } from "../../storage/node-remote-store.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
+import { openRemoteStore } from "../../storage/system/remote-store.ts";
 import { holdsSnapshots, summarizeSegments } from "../../storage/recovery/dump.ts";
 import { unfinishedLog, withoutPeers } from "../../storage/recovery/finding.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
@@ -24,7 +24,7 @@ import {
 import { withDeadlines } from "../../storage/remote/remote-store.ts";
 import { defineCommand } from "../command.ts";
 import { messageAbout } from "../../common/log-hints.ts";
-import { parsePath, parseStoreLocation } from "../../runtime/config/quantity.ts";
+import { parsePath, parseStoreLocation } from "../../common/text/quantity.ts";
 import { type LogPlace, logsIn, onlyLogFlag } from "../directories/directory-logs.ts";
 import { isOnlyMember, stateIn } from "../directories/directory-state.ts";
 import { corruptionFound } from "../failure.ts";

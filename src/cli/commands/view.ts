@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { isLoopback, portOf } from "../../common/address.ts";
-import { InvalidValue, parseAddress, parsePath } from "../../runtime/config/quantity.ts";
+import { InvalidValue, parseAddress, parsePath } from "../../common/text/quantity.ts";
 import { ViewServer, type ViewSource } from "../../view/server.ts";
 import { type ClusterArguments, clusterFlags } from "../connection/cluster-client.ts";
 import { requireReachable } from "../connection/reachability.ts";

@@ -4,7 +4,7 @@ import { whyDown } from "../../common/connection-failures.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";
-import { InvalidValue } from "../../runtime/config/quantity.ts";
+import { InvalidValue } from "../../common/text/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { CatchUp } from "../connection/catch-up.ts";

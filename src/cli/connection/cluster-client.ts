@@ -1,13 +1,13 @@
 import type { Client } from "../../client/index.ts";
 import type { UsageWarnings } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { majorityOf } from "../../common/membership.ts";
-import { parseAddress, parseDurationMs } from "../../runtime/config/quantity.ts";
+import { parseAddress, parseDurationMs } from "../../common/text/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
-import { withoutSuperseded } from "../../wire/answers/superseded.ts";
-import { confirmUnlisted } from "../../wire/answers/unlisted-node.ts";
+import { withoutSuperseded } from "../../answers/superseded.ts";
+import { confirmUnlisted } from "../../answers/unlisted-node.ts";
 import type { ArgumentsOf, Flags } from "../command.ts";
 import { invalidValue } from "../failure.ts";
 import { say } from "../output/terminal.ts";

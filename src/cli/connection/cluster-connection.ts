@@ -3,7 +3,7 @@ import { notReachable } from "../../common/address.ts";
 import { copyError, LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { variablesIn } from "../../runtime/config/variables.ts";
-import { statusWithSegments } from "../../wire/answers/segment-pages.ts";
+import { statusWithSegments } from "../../answers/segment-pages.ts";
 import type { CallAccess, NodeConnections } from "../../wire/grpc/calls.ts";
 import type { StatusRequest, WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import type { Access } from "../../wire/tls/identity.ts";

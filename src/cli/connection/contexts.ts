@@ -70,7 +70,7 @@ const LOCK_TIMEOUT_MS = 30_000;
 /** The lock ends with its process, so a killed command blocks no later one. */
 async function waitForLock(directory: string): Promise<DirectoryLock> {
   // Every command loads this file, and few need the lock.
-  const { lockDirectory } = await import("../../storage/node-lock.ts");
+  const { lockDirectory } = await import("../../storage/system/lock.ts");
   mkdirSync(directory, { recursive: true, mode: 0o700 });
 
   return lockDirectory(directory, { timeoutMs: LOCK_TIMEOUT_MS });

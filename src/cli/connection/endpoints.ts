@@ -1,4 +1,4 @@
-import { InvalidValue, parseAddress } from "../../runtime/config/quantity.ts";
+import { InvalidValue, parseAddress } from "../../common/text/quantity.ts";
 import { invalidValue, reportOf } from "../failure.ts";
 import { findProject } from "./project.ts";
 

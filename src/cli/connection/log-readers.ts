@@ -1,8 +1,8 @@
 import { LogError } from "../../common/errors.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { Semaphore } from "../../common/semaphore.ts";
 import { say } from "../output/terminal.ts";
 import type { ClusterArguments } from "./cluster-client.ts";

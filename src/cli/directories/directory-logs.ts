@@ -3,7 +3,7 @@ import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.t
 import { partitionsOf, storedName } from "../../common/partition-name.ts";
 import { namesText } from "../../common/topics.ts";
 import { nameOf } from "../../storage/disk/layout.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";

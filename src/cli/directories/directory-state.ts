@@ -5,7 +5,7 @@ import { decodeStateImage, LogState } from "../../statemachine/log-state.ts";
 import { isAbsent } from "../../storage/disk/file-system.ts";
 import { KNOWN_DISKS_FORMAT } from "../../storage/disk/known-disks.ts";
 import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { holdsSnapshots, nonDataFrames } from "../../storage/recovery/dump.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import { describedFiles } from "../../storage/recovery/list.ts";

@@ -1,5 +1,5 @@
 import { MAX_PAYLOAD_BYTES } from "../../common/limits.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { holdsSnapshots, isSnapshotPath } from "../../storage/recovery/dump.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
 import type { ReadField } from "../../storage/hexdump/fields.ts";

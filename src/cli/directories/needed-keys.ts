@@ -4,7 +4,7 @@ import { exactName } from "../../common/partition-name.ts";
 import { keysOf } from "../../runtime/replica/features/encryption/encryption.ts";
 import { stateKeys } from "../../runtime/replica/features/encryption/stored-texts.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedLogs } from "../../storage/recovery/stored-logs.ts";

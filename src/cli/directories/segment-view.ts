@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import { COMPACTION_RUNS } from "../../runtime/replica/commands/maintenance-api.ts";
 import { keysOf } from "../../runtime/replica/features/encryption/encryption.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { holdsSnapshots } from "../../storage/recovery/dump.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { listCompacted, listSegments } from "../../storage/recovery/list.ts";

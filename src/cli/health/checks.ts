@@ -1,10 +1,10 @@
 import { isFailure, whyDown } from "../../common/connection-failures.ts";
-import { formatCount, joinNames } from "../../common/event-text.ts";
+import { formatCount, joinNames } from "../../common/text/event-text.ts";
 import { LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
-import { ageText } from "../../runtime/config/quantity.ts";
+import { ageText } from "../../common/text/quantity.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/observers/readiness.ts";
-import { isSuperseded, replaceOldCopy } from "../../wire/answers/superseded.ts";
+import { isSuperseded, replaceOldCopy } from "../../answers/superseded.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type ClusterArguments, leaderOf, whyNoneIsElected } from "../connection/cluster-client.ts";
 import {

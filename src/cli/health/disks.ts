@@ -1,4 +1,4 @@
-import { formatCount, joinNames, sizeText } from "../../common/event-text.ts";
+import { formatCount, joinNames, sizeText } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MetricSample } from "../../runtime/observers/metrics/metrics.ts";

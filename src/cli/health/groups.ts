@@ -1,8 +1,8 @@
 import { LogError } from "../../common/errors.ts";
-import { elapsedText } from "../../common/event-text.ts";
+import { elapsedText } from "../../common/text/event-text.ts";
 import { logSuffix } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { topicOf } from "../../common/topics.ts";
 import type { MetricSample } from "../../runtime/observers/metrics/metrics.ts";
 import { pluralize } from "../output/numbers.ts";

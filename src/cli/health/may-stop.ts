@@ -1,5 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { whyNoStandIn } from "../../runtime/observers/spare-voters.ts";
 import { leaderOf } from "../connection/cluster-client.ts";

@@ -1,5 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { problemsOf } from "../../runtime/observers/problems.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { type MetricsPage, valueIn } from "./metrics-page.ts";

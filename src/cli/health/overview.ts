@@ -12,7 +12,7 @@ import {
   type QueueRow,
   type Row,
 } from "../../common/scene/overview.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import { findingsOnLog, findingsOnNode, judge } from "./checks.ts";
 import type { Finding } from "./finding.ts";

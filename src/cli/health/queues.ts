@@ -1,8 +1,8 @@
 import { LogError } from "../../common/errors.ts";
-import { elapsedText, sizeText } from "../../common/event-text.ts";
+import { elapsedText, sizeText } from "../../common/text/event-text.ts";
 import { nameInCommand } from "../../common/log-hints.ts";
-import { printable } from "../../common/printable.ts";
-import type { QueueDetails, QueueStop } from "../../wire/answers/queue-info.ts";
+import { printable } from "../../common/text/printable.ts";
+import type { QueueDetails, QueueStop } from "../../answers/queue-info.ts";
 import { pluralize } from "../output/numbers.ts";
 import {
   BUDGET_ADVICE,

@@ -1,4 +1,4 @@
-import { elapsedText, formatCount, sizeText } from "../../common/event-text.ts";
+import { elapsedText, formatCount, sizeText } from "../../common/text/event-text.ts";
 import type { ClusterMember } from "../../client/admin/members.ts";
 import { logsText } from "../health/named-logs.ts";
 

@@ -4,7 +4,7 @@ import type { ClusterMember } from "../../client/admin/members.ts";
 import type { Client } from "../../client/index.ts";
 import type { CallOptions } from "../../client/connection/calls.ts";
 import { copyError, LogError, withoutHint } from "../../common/errors.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";

@@ -1,5 +1,5 @@
-import { formatCount } from "../../common/event-text.ts";
-import { ageText } from "../../runtime/config/quantity.ts";
+import { formatCount } from "../../common/text/event-text.ts";
+import { ageText } from "../../common/text/quantity.ts";
 
 /** Formats a count with its noun, such as `1 file` or `1 200 files`. */
 export function pluralize(count: number, noun: string): string {

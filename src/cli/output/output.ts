@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import stringWidth from "string-width";
 import type { OfTopic } from "../../client/index.ts";
-import { printable, printableLines } from "../../common/printable.ts";
+import { printable, printableLines } from "../../common/text/printable.ts";
 import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { hasReaderLeft } from "./terminal.ts";

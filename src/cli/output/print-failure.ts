@@ -2,7 +2,7 @@ import { isError } from "../../common/realms.ts";
 import { type FailureReport, reportOf } from "../failure.ts";
 import { type CommandLog, withOriginOfLog } from "../arguments/log-flag.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
-import { printableLines } from "../../common/printable.ts";
+import { printableLines } from "../../common/text/printable.ts";
 import { paint, say, wantsColor } from "./terminal.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { write } from "./output.ts";
-import { printableLines } from "../../common/printable.ts";
+import { printableLines } from "../../common/text/printable.ts";
 
 const CLEAR_LINE_END = "\u001B[K";
 const CLEAR_BELOW = "\u001B[J";

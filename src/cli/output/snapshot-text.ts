@@ -1,7 +1,7 @@
 // This file describes snapshots to the user. A snapshot *covers* the entries that a node may
 // delete, and *replaces* those that the node has actually deleted.
 import type { SnapshotCleanup, TriggeredSnapshot } from "../../client/admin/segments.ts";
-import { sizeText } from "../../common/event-text.ts";
+import { sizeText } from "../../common/text/event-text.ts";
 import { pluralize } from "./numbers.ts";
 
 /** Describes what `snapshot trigger` did, and how much disk space the snapshot freed. */

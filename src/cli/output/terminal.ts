@@ -1,7 +1,7 @@
 import { createInterface } from "node:readline/promises";
 import { styleText } from "node:util";
 import { EXIT, Failure } from "../failure.ts";
-import { printableLines } from "../../common/printable.ts";
+import { printableLines } from "../../common/text/printable.ts";
 
 type Style = Parameters<typeof styleText>[0];
 

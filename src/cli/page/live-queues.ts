@@ -1,6 +1,6 @@
 import type { Admin, Client, OpenJob, QueueDetails } from "../../client/index.ts";
 import { copyError, LogError, withHint } from "../../common/errors.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import type {
   JobRow,
   JobsQuery,

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import type { Socket } from "node:net";
 import type { Readable, Writable } from "node:stream";
 import { MAX_BATCH_BYTES, MAX_JOB_ERROR_BYTES } from "../../common/limits.ts";
-import { sizeText } from "../../common/event-text.ts";
+import { sizeText } from "../../common/text/event-text.ts";
 import { invalidValue } from "../failure.ts";
 import { endGroup, RUN_VARIABLE } from "./end-group.ts";
 import { GuardProcess } from "./guard-process.ts";

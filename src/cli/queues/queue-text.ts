@@ -1,11 +1,11 @@
 // This file shows queues to people.
 import type { OpenJob, QueueDetails, QueueInfo, QueueStop } from "../../client/index.ts";
-import { elapsedText, formatCount, joinNames } from "../../common/event-text.ts";
+import { elapsedText, formatCount, joinNames } from "../../common/text/event-text.ts";
 import { DEFAULT_QUEUE_WINDOW, MAX_QUEUE_WINDOW } from "../../common/limits.ts";
 import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
-import { printable } from "../../common/printable.ts";
-import { ageText } from "../../runtime/config/quantity.ts";
-import { sourceText } from "../../wire/answers/group-position.ts";
+import { printable } from "../../common/text/printable.ts";
+import { ageText } from "../../common/text/quantity.ts";
+import { sourceText } from "../../answers/group-position.ts";
 import { pluralize } from "../output/numbers.ts";
 import { asTable, type Column } from "../output/output.ts";
 import { rateText } from "./rate.ts";

@@ -6,7 +6,7 @@ import {
   InvalidValue,
   parseDurationMs,
   quoted,
-} from "../../runtime/config/quantity.ts";
+} from "../../common/text/quantity.ts";
 
 /**
  * Parses a rate limit such as `10/s`, or `off`.

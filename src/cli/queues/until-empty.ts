@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Admin, QueueDetails, QueueInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { messageAbout } from "../../common/log-hints.ts";
-import { printable } from "../../common/printable.ts";
+import { printable } from "../../common/text/printable.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
 import { say } from "../output/terminal.ts";

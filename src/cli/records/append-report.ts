@@ -2,7 +2,7 @@ import type { ImportResult } from "../../client/producer/import.ts";
 import { LogError } from "../../common/errors.ts";
 import { EXIT, type FailureCode, ReportedFailure, reportOf } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
-import { formatCount } from "../../common/event-text.ts";
+import { formatCount } from "../../common/text/event-text.ts";
 
 /** The flags of `balsa append` that decide how it can be continued. */
 interface Numbering {

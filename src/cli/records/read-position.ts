@@ -1,4 +1,4 @@
-import { InvalidValue, parseInteger } from "../../runtime/config/quantity.ts";
+import { InvalidValue, parseInteger } from "../../common/text/quantity.ts";
 import { type ReadFrom, readFromIn, type ReadUntil } from "../../wire/read-from.ts";
 import { readTime, TIME_EXAMPLES } from "../arguments/time.ts";
 import { invalidValue } from "../failure.ts";

@@ -1,5 +1,5 @@
 import type { LogRecord } from "../../client/index.ts";
-import { InvalidValue } from "../../runtime/config/quantity.ts";
+import { InvalidValue } from "../../common/text/quantity.ts";
 import { invalidValue } from "../failure.ts";
 
 type Part = Buffer | ((record: LogRecord) => string | Uint8Array);

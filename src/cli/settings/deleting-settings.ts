@@ -1,7 +1,7 @@
 import type { LogSettings } from "../../client/index.ts";
 import { keyHistoryWarning } from "../../common/log-hints.ts";
 import type { DeletingSetting, SettingName } from "../../common/log-settings.ts";
-import { formatDuration } from "../../runtime/config/quantity.ts";
+import { formatDuration } from "../../common/text/quantity.ts";
 import { effectNotes } from "../../runtime/config/setting-effects.ts";
 import { compacts, deletes } from "../../statemachine/settings.ts";
 import { valueText } from "./settings-text.ts";

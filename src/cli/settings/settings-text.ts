@@ -1,8 +1,8 @@
 import type { LogSettings } from "../../client/index.ts";
-import { nearest } from "../../common/nearest.ts";
+import { nearest } from "../../common/text/nearest.ts";
 import { SETTING_NAMES, settingValueOf, UNLIMITED } from "../../runtime/config/log-setting-text.ts";
 import { type SettingName, settingByName, shortKey } from "../../common/log-settings.ts";
-import { formatDuration, formatSize, InvalidValue } from "../../runtime/config/quantity.ts";
+import { formatDuration, formatSize, InvalidValue } from "../../common/text/quantity.ts";
 import { adviceFor, COMPACTION_SWITCH, meaningOf } from "../../runtime/config/spellings.ts";
 import { invalidValue } from "../failure.ts";
 

@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import type { SyntaxNode } from "unbash";
-import { InvalidValue } from "../../runtime/config/quantity.ts";
+import { InvalidValue } from "../../common/text/quantity.ts";
 
 /*
  * `unbash` reads a line as bash does, but `/bin/sh` runs it, and that is often dash. To dash,

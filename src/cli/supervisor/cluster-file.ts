@@ -1,7 +1,7 @@
 import { readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import type { ProcessIdentity } from "../../storage/node-process-identity.ts";
+import type { ProcessIdentity } from "../../storage/system/process-identity.ts";
 
 export type ProcessState = "running" | "paused" | "stopping" | "down";
 

@@ -1,5 +1,5 @@
 import { hasMajority } from "../../common/membership.ts";
-import { nodeFileSystem } from "../../storage/node-file-system.ts";
+import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity } from "../../storage/recovery/stored-logs.ts";
 import { stateIn } from "../directories/directory-state.ts";

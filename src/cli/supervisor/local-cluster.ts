@@ -4,7 +4,7 @@ import { dirname, resolve } from "node:path";
 import { hostOf, isLoopback, isWildcardAddress, portOf } from "../../common/address.ts";
 import { isPipe, readTextFileSync, withHome } from "../../common/system-text-file.ts";
 import type { NodeConfig } from "../../runtime/config/config.ts";
-import { parsePath } from "../../runtime/config/quantity.ts";
+import { parsePath } from "../../common/text/quantity.ts";
 import type { TlsFiles } from "../../wire/tls/tls.ts";
 import { readArguments } from "../arguments/arguments.ts";
 import { localAddress } from "../connection/project.ts";

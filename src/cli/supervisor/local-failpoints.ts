@@ -14,7 +14,7 @@ import {
 } from "../../common/moments.ts";
 import { deferred } from "../../common/promises.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
-import { formatDuration } from "../../runtime/config/quantity.ts";
+import { formatDuration } from "../../common/text/quantity.ts";
 import { EXIT, Failure } from "../failure.ts";
 
 /** How long a command waits for its failpoint to fire, and the signal that cancels the wait. */

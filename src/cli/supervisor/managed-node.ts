@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import type { Readable } from "node:stream";
-import { identify, type ProcessIdentity } from "../../storage/node-process-identity.ts";
+import { identify, type ProcessIdentity } from "../../storage/system/process-identity.ts";
 import { isNoticeOfNode } from "../../server/debugger.ts";
 import { isLeaderReady, type LogLine, parseLogLine } from "../../server/log-line.ts";
 import { onLine } from "../lines.ts";

@@ -1,4 +1,4 @@
-import { runningHolderOf } from "../../storage/node-lock.ts";
+import { runningHolderOf } from "../../storage/system/lock.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { clusterFilePath, readClusterFile } from "./cluster-file.ts";
 import { readLocalCluster } from "./local-cluster.ts";

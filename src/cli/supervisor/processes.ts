@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { type ProcessIdentity, verdictOn } from "../../storage/node-process-identity.ts";
+import { type ProcessIdentity, verdictOn } from "../../storage/system/process-identity.ts";
 
 const TIMEOUT_MS = 10_000;
 const POLL_MS = 50;

@@ -11,8 +11,8 @@ import {
   pairOf,
 } from "../../storage/disk/layout.ts";
 import { inspectPair, winnerOf } from "../../storage/disk/paired-record.ts";
-import { bareFileSystem, nodeFileSystem } from "../../storage/node-file-system.ts";
-import { hasCopiedLock } from "../../storage/node-lock.ts";
+import { bareFileSystem, nodeFileSystem } from "../../storage/system/file-system.ts";
+import { hasCopiedLock } from "../../storage/system/lock.ts";
 import { sortFiles } from "../../storage/own-files.ts";
 import { EXIT, Failure } from "../failure.ts";
 import type { LocalCluster, NodeProcess } from "./local-cluster.ts";

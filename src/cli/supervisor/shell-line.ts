@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { delimiter, dirname, resolve } from "node:path";
 import { promisify } from "node:util";
 import { type Command, forEachChild, parse, type SyntaxNode, type Word } from "unbash";
-import { InvalidValue } from "../../runtime/config/quantity.ts";
+import { InvalidValue } from "../../common/text/quantity.ts";
 import { BIN } from "../output/shell-path.ts";
 import { shellWord } from "../../common/shell-word.ts";
 import { checkSyntax, shellErrorIn } from "./bash-syntax.ts";

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { exactName } from "../../common/partition-name.ts";
 import { deferred } from "../../common/promises.ts";
-import { identify } from "../../storage/node-process-identity.ts";
+import { identify } from "../../storage/system/process-identity.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { EXIT, reportOf } from "../failure.ts";
 import { LiveLogs } from "../page/live-logs.ts";

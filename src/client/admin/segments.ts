@@ -11,7 +11,7 @@ import type {
   WireSnapshotCleanup,
   WireTransfer,
 } from "../../wire/messages/admin-messages.ts";
-import { shownOption } from "../producer/append-arguments.ts";
+import { shownOption } from "../shown-values.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 
 /** A segment of one member, why it is still there, and when it will be deleted. */

@@ -1,12 +1,13 @@
 import { LogError } from "../../common/errors.ts";
 import { noOwnSettings } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { nearest } from "../../common/nearest.ts";
+import { nearest } from "../../common/text/nearest.ts";
 import { exactName, namesOnePartition } from "../../common/partition-name.ts";
 import { type Setting, SETTINGS, type LogSettings } from "../../common/log-settings.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
-import { checkIsGiven, shownOption } from "../producer/append-arguments.ts";
+import { checkIsGiven } from "../producer/append-arguments.ts";
+import { shownOption } from "../shown-values.ts";
 import {
   callCluster,
   type CallOptions,

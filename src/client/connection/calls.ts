@@ -7,7 +7,7 @@ import { abortError, Scope } from "../../common/scope.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../../wire/call-network.ts";
 import type { OffsetsRequest } from "../../wire/messages/log-messages.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
-import { shownOption } from "../producer/append-arguments.ts";
+import { shownOption } from "../shown-values.ts";
 import type { TimeLimit } from "../producer/backlog.ts";
 import { refuseDryRun, refuseOtherLog } from "../log-option.ts";
 import type { UsageWarnings, Names } from "../usage-warnings.ts";

@@ -4,7 +4,7 @@ import { DoublingDelay } from "../../common/doubling-delay.ts";
 import { copyError, type ErrorCode, LogError } from "../../common/errors.ts";
 import type { Clock, Random, Scheduler } from "../../common/ports.ts";
 import { sleep, within } from "../../common/scope.ts";
-import { shownOption } from "../producer/append-arguments.ts";
+import { shownOption } from "../shown-values.ts";
 import type { Endpoints } from "./endpoints.ts";
 import type { LogBinding } from "./log-binding.ts";
 import type { RetryBudget } from "./retry-budget.ts";

@@ -1,6 +1,6 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import type { Scope } from "../../common/scope.ts";
-import { kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import type { LogRecord } from "../record.ts";
 import type { TailIterator } from "../reading/tail.ts";
 

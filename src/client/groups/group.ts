@@ -6,7 +6,8 @@ import type { Cancel } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
 import type { GroupOpened } from "../../wire/messages/log-messages.ts";
-import { checkSeekIsGiven, kindOf } from "../producer/append-arguments.ts";
+import { checkSeekIsGiven } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
 import {
   CALL_OPTIONS,

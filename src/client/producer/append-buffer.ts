@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS } from "../../common/limits.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
-import { shownOption } from "./append-arguments.ts";
+import { shownOption } from "../shown-values.ts";
 import type { AppendExpectation } from "./conditions.ts";
 import type { Names } from "../usage-warnings.ts";
 import type { Codec } from "../record.ts";

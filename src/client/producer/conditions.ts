@@ -1,7 +1,7 @@
 import { copyError, invalid, type LogError } from "../../common/errors.ts";
 import type { AppendRequest } from "../../wire/messages/log-messages.ts";
 import { hasOtherKeys, severalKeys } from "../../wire/records/key-condition.ts";
-import { kindOf } from "./append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import type { Names } from "../usage-warnings.ts";
 import type { AppendInput } from "../record.ts";
 

@@ -1,6 +1,6 @@
 // This file handles the append options that delay a job: `delayMs` and `runAt`.
 import { invalid, LogError } from "../../common/errors.ts";
-import { elapsedText } from "../../common/event-text.ts";
+import { elapsedText } from "../../common/text/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import type { Clock } from "../../common/ports.ts";
@@ -11,7 +11,7 @@ import {
   encodeRecordBatch,
   withRunAt,
 } from "../../wire/records/record-batch.ts";
-import { kindOf } from "./append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import { callCluster, type ClientContext } from "../connection/calls.ts";
 import type { Names } from "../usage-warnings.ts";
 import { isTransient } from "../connection/retries.ts";

@@ -3,7 +3,8 @@ import { copyError, type ErrorCode, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { type Cancel, MAX_EXTENSION_MS } from "../../common/ports.ts";
 import { abortError, within } from "../../common/scope.ts";
-import { CHANGE_CALL, checkAppendOptions, kindOf } from "./append-arguments.ts";
+import { CHANGE_CALL, checkAppendOptions } from "./append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import {
   type AppendAck,
   AppendBuffer,

@@ -2,7 +2,7 @@
 import { invalid } from "../../common/errors.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
-import { kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import { thrownText } from "./thrown-text.ts";
 
 type Verdict = Pick<JobOutcome, "giveUp" | "retryAfterMs">;

@@ -8,7 +8,7 @@ import {
 } from "../../common/limits.ts";
 import { unknownQueue } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
-import { nearest } from "../../common/nearest.ts";
+import { nearest } from "../../common/text/nearest.ts";
 import {
   type OpenJob,
   type QueueDetails,
@@ -16,7 +16,7 @@ import {
   type QueueInfo,
   queueInfoOf,
   type QueueRate,
-} from "../../wire/answers/queue-info.ts";
+} from "../../answers/queue-info.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import type {
   ChangeQueueRequest,

@@ -8,7 +8,8 @@ import {
   MAX_RETRY_DELAY_MS,
   MIN_LEASE_MS,
 } from "../../common/limits.ts";
-import { checkCodec, kindOf } from "../producer/append-arguments.ts";
+import { checkCodec } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import type { JobFailure } from "./job.ts";
 import { type AnyNames, type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";

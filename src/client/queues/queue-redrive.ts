@@ -11,10 +11,10 @@ import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
-import type { QueueInfo } from "../../wire/answers/queue-info.ts";
+import type { QueueInfo } from "../../answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
 import { headersToStore } from "../../wire/records/header-map.ts";
-import { kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import {
   CALL_OPTIONS,
   callCluster,

@@ -1,7 +1,7 @@
 // This file turns whatever a job handler throws into one line of text. The text is stored in the
 // log, so it uses only the standard fields of errors: other fields may hold secrets.
 import { joinedWithin, oneLine } from "../../common/job-error.ts";
-import { kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 

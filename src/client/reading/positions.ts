@@ -1,6 +1,6 @@
 // This file turns a position, such as "end", a time or the last records, into an offset.
 import { invalid } from "../../common/errors.ts";
-import { timeText } from "../../common/event-text.ts";
+import { timeText } from "../../common/text/event-text.ts";
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { OffsetsRequest, OffsetsResponse } from "../../wire/messages/log-messages.ts";
 import { startOfLast } from "../../wire/read-from.ts";

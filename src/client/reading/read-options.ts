@@ -1,7 +1,8 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import { isBytes, isDate } from "../../common/realms.ts";
-import { checkCodec, kindOf, shownOption } from "../producer/append-arguments.ts";
+import { checkCodec } from "../producer/append-arguments.ts";
+import { kindOf, shownOption } from "../shown-values.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import {
   looksLikeMilliseconds,

@@ -8,7 +8,8 @@ import {
   type ClientContext,
   openScope,
 } from "../connection/calls.ts";
-import { checkCodec, shownOption } from "../producer/append-arguments.ts";
+import { checkCodec } from "../producer/append-arguments.ts";
+import { shownOption } from "../shown-values.ts";
 import { type Codec, codecs, decodeInPlace, type LogRecord } from "../record.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { newestInOneTail } from "./newest-in-one-tail.ts";

@@ -1,5 +1,5 @@
 import { invalid } from "../../common/errors.ts";
-import { kindOf } from "../producer/append-arguments.ts";
+import { kindOf } from "../shown-values.ts";
 import type { LogRecord } from "../record.ts";
 
 /**

@@ -2,7 +2,8 @@ import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { Scope } from "../../common/scope.ts";
 import type { GetResponse, TailResponse } from "../../wire/messages/log-messages.ts";
-import { CHANGE_CALL, kindOf, shownOption } from "../producer/append-arguments.ts";
+import { CHANGE_CALL } from "../producer/append-arguments.ts";
+import { kindOf, shownOption } from "../shown-values.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
 import {
   CALL_OPTIONS,

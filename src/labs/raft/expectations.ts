@@ -1,6 +1,6 @@
 // These checks demand that a student's Raft makes progress, and does not waste messages or disk
 // space. Each check first heals the faults that would keep a correct Raft from passing it.
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { type Cluster, leads, type Machine } from "./cluster.ts";
 import { lastIndexOf } from "./node-state.ts";
 import { Violation } from "./properties.ts";

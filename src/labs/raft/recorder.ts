@@ -1,4 +1,4 @@
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import type { EventRecord, SceneRecord } from "../../common/scene/scene.ts";
 import { NodePictures } from "../../common/scene/scene-changes.ts";
 import type { TraceFacts } from "../../common/trace.ts";

@@ -1,4 +1,4 @@
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import {
   entryAt,

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { EXIT, Failure } from "../../cli/failure.ts";
 import { hideFromGit } from "../../server/git-ignore.ts";
 import { packagePath } from "../../server/package-files.ts";
-import { lockDirectory } from "../../storage/node-lock.ts";
+import { lockDirectory } from "../../storage/system/lock.ts";
 import type { ClusterOptions } from "../flags.ts";
 import { WHOLE_LOG } from "../log/lab.ts";
 import type { LabInParts } from "../parts.ts";

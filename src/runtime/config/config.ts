@@ -32,7 +32,7 @@ import {
   parseStoreLocation,
   parseSwitch,
   quoted,
-} from "./quantity.ts";
+} from "../../common/text/quantity.ts";
 import {
   ConfigError,
   type ConfigProblem,

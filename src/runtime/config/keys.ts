@@ -1,6 +1,6 @@
 import { COMPRESSION_TYPES } from "../../common/limits.ts";
 import { type Setting, SETTINGS, shortKey } from "../../common/log-settings.ts";
-import { formatDuration, formatSize } from "./quantity.ts";
+import { formatDuration, formatSize } from "../../common/text/quantity.ts";
 
 /** One setting of a node. Its parser is in config.ts, because `--help` does not need it. */
 export interface ConfigKey {

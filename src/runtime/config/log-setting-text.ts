@@ -10,7 +10,7 @@ import {
   parseRatio,
   parseSizeBytes,
   parseSwitch,
-} from "./quantity.ts";
+} from "../../common/text/quantity.ts";
 import { isUnlimited } from "./spellings.ts";
 
 export const UNLIMITED = "unlimited";

@@ -2,7 +2,7 @@
 import { settingByName, shortKey, type SettingName } from "../../common/log-settings.ts";
 import { compacts, hasRetention, type LogSettings } from "../../statemachine/settings.ts";
 import { isDefaultSetting } from "./log-setting-text.ts";
-import { formatSize } from "./quantity.ts";
+import { formatSize } from "../../common/text/quantity.ts";
 
 /** The settings as a node has them, or as a client does, for which unlimited is null. */
 type AnySettings = { readonly [Name in SettingName]?: LogSettings[Name] | null };

@@ -13,7 +13,7 @@ import {
 } from "yaml";
 import type { z } from "zod";
 import { LogError } from "../../common/errors.ts";
-import { nearest } from "../../common/nearest.ts";
+import { nearest } from "../../common/text/nearest.ts";
 
 const MAX_YAML_DEPTH = 32;
 /**

@@ -1,6 +1,6 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { hasCause, type RaftStatus, type RejectReason, type Role } from "../../raft/index.ts";
 import type { ClusterMembers } from "../cluster-members.ts";

@@ -4,10 +4,10 @@ import { copyError, invalid, LogError, type Outcome } from "../../common/errors.
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
-import { checksumOf, OTHER_RECORDS, otherInput } from "../../wire/records/same-input.ts";
-import { JsonObjects } from "../../wire/records/json-objects.ts";
-import { JsonRecords } from "../../wire/records/json-records.ts";
-import { asUtf8, TextLines } from "../../wire/records/input-encoding.ts";
+import { checksumOf, OTHER_RECORDS, otherInput } from "../../input/same-input.ts";
+import { JsonObjects } from "../../input/json-objects.ts";
+import { JsonRecords } from "../../input/json-records.ts";
+import { asUtf8, TextLines } from "../../input/input-encoding.ts";
 import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import {
   type BatchRecord,
@@ -16,8 +16,8 @@ import {
   withRunAt,
 } from "../../wire/records/record-batch.ts";
 import { batchRecordOf } from "../../wire/records/record-lines.ts";
-import { LineSplitter } from "../../wire/records/line-splitter.ts";
-import { beginsArrayOfObjects, ObjectSplitter } from "../../wire/records/object-splitter.ts";
+import { LineSplitter } from "../../input/line-splitter.ts";
+import { beginsArrayOfObjects, ObjectSplitter } from "../../input/object-splitter.ts";
 import { append } from "../append.ts";
 import type { ServiceContext } from "../context.ts";
 import { HttpError, ignoredHeaders, LINES_TYPE, mediaTypeIn } from "./headers.ts";

@@ -4,7 +4,7 @@ import type { Log } from "../../client/log.ts";
 import { LogError } from "../../common/errors.ts";
 import { isDefaultLog } from "../../common/log-id.ts";
 import { exactName } from "../../common/partition-name.ts";
-import type { QueueInfo } from "../../wire/answers/queue-info.ts";
+import type { QueueInfo } from "../../answers/queue-info.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { Fault } from "../observations/history.ts";
 import type { DrainWork } from "../observations/queues-record.ts";

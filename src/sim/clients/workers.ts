@@ -6,7 +6,7 @@ import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { isDefaultLog } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
-import type { QueueDetails } from "../../wire/answers/queue-info.ts";
+import type { QueueDetails } from "../../answers/queue-info.ts";
 import { drawBatch } from "./batch.ts";
 import { liftLimits } from "./drain-work.ts";
 import type { Operations } from "./operations.ts";

@@ -1,6 +1,6 @@
 import { FatalError } from "../../common/errors.ts";
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { Rescue } from "../../runtime/offline/rescue/rescue.ts";
+import { Rescue } from "../../offline/rescue/rescue.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import type { ClientProcess } from "../calls/client-process.ts";
 import type { Listener } from "../calls/connection.ts";

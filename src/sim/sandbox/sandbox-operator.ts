@@ -4,7 +4,7 @@ import { seededRandom } from "../../common/ports.ts";
 import type { LookupRecord } from "../../common/scene/scene.ts";
 import { Scope } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
-import { changeSize, findRecord } from "../../wire/answers/scene-calls.ts";
+import { changeSize, findRecord } from "../../answers/scene-calls.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { MAX_NODES } from "../options.ts";

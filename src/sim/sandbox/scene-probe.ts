@@ -2,7 +2,7 @@
 import type { Query, StructurePicture, Subject, Tables } from "../../common/scene/scene.ts";
 import { inflatingFileSystem } from "../../storage/compression/inflating-file-system.ts";
 import { inspectSubject } from "../../storage/hexdump/structures.ts";
-import { askTable } from "../../wire/answers/scene-calls.ts";
+import { askTable } from "../../answers/scene-calls.ts";
 import { withChannel } from "./sandbox-operator.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 

@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import { LogIndex, Offset } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError } from "../../common/errors.ts";
-import { timeText } from "../../common/event-text.ts";
+import { timeText } from "../../common/text/event-text.ts";
 import {
   DEFAULT_LOG,
   DEFAULT_LOG_NAME,

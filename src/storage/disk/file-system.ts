@@ -2,7 +2,7 @@ import { FatalError } from "../../common/errors.ts";
 import { isError } from "../../common/realms.ts";
 
 /**
- * The disk operations that the log needs. `node-file-system.ts` is the only implementation that
+ * The disk operations that the log needs. `system/file-system.ts` is the only implementation that
  * uses a real disk. The simulator's implementation can lose whatever was not synced.
  */
 export interface FileSystem {

@@ -8,7 +8,7 @@ import { TEST_RECORDING_FILE } from "../../common/scene/test-recording.ts";
 import { hideFromGit } from "../../server/git-ignore.ts";
 import { parseObject } from "../../sim/campaign/trace-file.ts";
 import type { DirectoryLock } from "../../storage/disk/file-system.ts";
-import { lockDirectory } from "../../storage/node-lock.ts";
+import { lockDirectory } from "../../storage/system/lock.ts";
 import { withoutIgnored } from "../../storage/disk/ignored-files.ts";
 
 /** The file that marks a directory as created by `startCluster`. It stores the number of nodes. */

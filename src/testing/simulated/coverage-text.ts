@@ -1,4 +1,4 @@
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import type { CrashPlace, ExploredRun } from "./explored-run.ts";
 
 interface Coverage {

@@ -1,7 +1,7 @@
 import { usageWarnings } from "../../client/client-warnings.ts";
 import type { Names } from "../../client/usage-warnings.ts";
 import { LogError } from "../../common/errors.ts";
-import { shownOption } from "../../client/producer/append-arguments.ts";
+import { shownOption } from "../../client/shown-values.ts";
 import type { AnyStateMachine, StateMachine } from "../../embedding/state-machine.ts";
 import { checkDuration, checkSize } from "../arguments.ts";
 import { type CrashCoverage, type CrashOptions, explore } from "./explore-crashes.ts";

@@ -1,6 +1,6 @@
 // `exploreCrashes` runs a test once to learn where a crash is possible, and then once for each of
 // those places. That works because a simulated run repeats itself exactly up to the crash.
-import { shownOption } from "../../client/producer/append-arguments.ts";
+import { shownOption } from "../../client/shown-values.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
 import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid } from "../../common/errors.ts";

@@ -1,5 +1,5 @@
 // This file says which faults the learner has left in the cluster.
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import type { Moment } from "../moment.ts";
 
 export function pausedOf(now: Moment): readonly string[] {

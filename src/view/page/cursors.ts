@@ -1,4 +1,4 @@
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { indexRangeText, indexText, offsetText } from "../numbers.ts";
 import { replacedIndexOf, snapshotText } from "../snapshots.ts";
 import type { Lane, Layout } from "./layout.ts";

@@ -1,5 +1,5 @@
 import { controlText } from "../../common/entry-text.ts";
-import { joinNames } from "../../common/event-text.ts";
+import { joinNames } from "../../common/text/event-text.ts";
 import { ENCRYPTED_FLAG } from "../../common/frame.ts";
 import {
   type FieldPicture,
@@ -11,7 +11,7 @@ import {
 } from "../../common/scene/scene.ts";
 import { messageName } from "../../sim/sandbox/scenario.ts";
 import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
-import { bytesText } from "../../wire/answers/record-text.ts";
+import { bytesText } from "../../answers/record-text.ts";
 import type { NodeView } from "../history.ts";
 import { Moment } from "../moment.ts";
 import { indexRangeText, indexText, offsetRangeText } from "../numbers.ts";

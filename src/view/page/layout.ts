@@ -1,4 +1,4 @@
-import { COPY_CLOSED } from "../../common/event-text.ts";
+import { COPY_CLOSED } from "../../common/text/event-text.ts";
 import { type SegmentPicture, syncedIndexOf } from "../../common/scene/scene.ts";
 import { batchAt } from "../batches.ts";
 import type { NodeView } from "../history.ts";

@@ -1,4 +1,4 @@
-import { sizeText } from "../../common/event-text.ts";
+import { sizeText } from "../../common/text/event-text.ts";
 import type { NodeView } from "../history.ts";
 import { indexRangeText } from "../numbers.ts";
 import {

@@ -1,4 +1,4 @@
-import { sizeText } from "../../common/event-text.ts";
+import { sizeText } from "../../common/text/event-text.ts";
 import { type SegmentPicture, syncedIndexOf } from "../../common/scene/scene.ts";
 import type { NodeView, SceneHistory } from "../history.ts";
 import type { Emphasis } from "../lessons/lesson.ts";

@@ -1,8 +1,8 @@
-import { sizeText, timeText } from "../../common/event-text.ts";
+import { sizeText, timeText } from "../../common/text/event-text.ts";
 import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene/scene.ts";
 import { GROUP } from "../../sim/sandbox/scenario.ts";
-import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
-import { PAGE_ROWS } from "../../wire/answers/record-pages.ts";
+import { lagAgeText, lagText, membersText, sourceText } from "../../answers/group-position.ts";
+import { PAGE_ROWS } from "../../answers/record-pages.ts";
 import { indexRangeText, offsetRangeText, offsetText, shortNames } from "../numbers.ts";
 import { visible } from "../value-formats.ts";
 import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";

@@ -1,5 +1,5 @@
 import type { ComponentType } from "preact";
-import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/event-text.ts";
+import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/text/event-text.ts";
 import type { EventRecord, LookupRecord } from "../../common/scene/scene.ts";
 import type { Variant } from "../../sim/sandbox/scenario.ts";
 import { EPOCH_MS } from "../../sim/virtual-time.ts";

@@ -120,7 +120,7 @@ const READERS_WAIT = 0x40;
 export function encodePlainResult(message: AppendEntriesResponse): Buffer | undefined {
   const { term, matchIndex, readRound, conflict, diskLow, firstFaulty, wallMs, readersWait } =
     message;
-  if (conflict !== null || firstFaulty !== undefined || message.handicap !== undefined) {
+  if (conflict !== null || firstFaulty !== undefined || message.unfitness !== undefined) {
     return undefined;
   }
   if (!isPlain(term) || !isPlain(matchIndex)) return undefined;

@@ -217,7 +217,7 @@ export interface AppendEntriesResponse {
   readonly conflict: WireConflict | null;
   /**
    * True if the follower's disk is so full that it takes no more entries. A disk that is low, but
-   * still takes some entries, is reported only in `handicap`.
+   * still takes some entries, is reported only in `unfitness`.
    */
   readonly diskLow: boolean;
   /** The follower's first corrupt entry. If the leader has deleted it, it sends a snapshot. */
@@ -229,7 +229,7 @@ export interface AppendEntriesResponse {
   /**
    * The problems that would make the follower a poor leader, apart from disk_low. Each has one bit.
    */
-  readonly handicap?: number | undefined;
+  readonly unfitness?: number | undefined;
 }
 
 /** Tells the leader where to continue when prev_log_index did not match. */

@@ -5,7 +5,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { askSupervisor } from "../../../src/cli/supervisor/control.ts";
 import type { ClusterFile } from "../../../src/cli/supervisor/cluster-file.ts";
 import { stopOrphans } from "../../../src/cli/supervisor/processes.ts";
-import { identify, type ProcessIdentity } from "../../../src/storage/node-process-identity.ts";
+import { identify, type ProcessIdentity } from "../../../src/storage/system/process-identity.ts";
 
 /** Starts a process that echoes its input and leads a process group, as a node does. */
 async function startEcho(): Promise<{ child: ChildProcess; identity: ProcessIdentity }> {

@@ -20,7 +20,7 @@ import {
 } from "../../../src/cli/supervisor/remove-data.ts";
 import { IDENTITY_FORMAT } from "../../../src/storage/disk/identity.ts";
 import { PairedRecord, readRecordPair } from "../../../src/storage/disk/paired-record.ts";
-import { nodeFileSystem } from "../../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
 
 let folder = "";
 const at = (...names: readonly string[]) => join(folder, ...names);

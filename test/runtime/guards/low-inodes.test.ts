@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { eventText } from "../../../src/common/event-text.ts";
+import { eventText } from "../../../src/common/text/event-text.ts";
 import { withOverrides } from "../../../src/storage/disk/file-system.ts";
 import { LogsCluster } from "../features/named-logs/logs-cluster.ts";
 

@@ -3,8 +3,8 @@ import { Offset } from "../../../src/common/brand.ts";
 import type { SimHost } from "../../../src/sim/cluster/host.ts";
 import { SimRemoteStore } from "../../../src/sim/cluster/remote-store.ts";
 import { LogsCluster } from "../features/named-logs/logs-cluster.ts";
-import { gathered, putBack } from "../offline/rescue/copied-directories.ts";
-import { killAll } from "../offline/rescue/rescue-steps.ts";
+import { gathered, putBack } from "../../offline/rescue/copied-directories.ts";
+import { killAll } from "../../offline/rescue/rescue-steps.ts";
 import { REMOTE } from "../replica/features/remote-storage/remote-cluster.ts";
 
 /** Longer than a node waits before it reports that it is no owner. */

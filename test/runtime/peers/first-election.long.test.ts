@@ -6,7 +6,7 @@ import { ClosedLog } from "../../../src/runtime/features/named-logs/closed-log.t
 import type { SimulationOptions } from "../../../src/sim/options.ts";
 import type { Handshake } from "../../../src/transport/peer-transport.ts";
 import { LogsCluster } from "../features/named-logs/logs-cluster.ts";
-import { gathered, putBack } from "../offline/rescue/copied-directories.ts";
+import { gathered, putBack } from "../../offline/rescue/copied-directories.ts";
 
 const OLD = ["n2", "n3"];
 const SEGMENTS = /\.(?:log|index)$/;

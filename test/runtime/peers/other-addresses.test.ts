@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
 import type { Membership } from "../../../src/common/membership.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { Rescue } from "../../../src/runtime/offline/rescue/rescue.ts";
+import { Rescue } from "../../../src/offline/rescue/rescue.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import type { PeerHandler, PeerTransport } from "../../../src/transport/peer-transport.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";

@@ -1,12 +1,9 @@
 // Restores and rescues. The year goes on in the new cluster, with what the command has promised.
 import { DEFAULT_LOG_NAME } from "../../../src/common/log-id.ts";
-import type { LogChoice } from "../../../src/runtime/offline/rescue/log-rescue.ts";
-import { Rescue, type RescuePlan } from "../../../src/runtime/offline/rescue/rescue.ts";
-import { firstOffsetOf } from "../../../src/runtime/offline/restore/best-copy.ts";
-import {
-  restoreBackup,
-  type Restored,
-} from "../../../src/runtime/offline/restore/restore-backup.ts";
+import type { LogChoice } from "../../../src/offline/rescue/log-rescue.ts";
+import { Rescue, type RescuePlan } from "../../../src/offline/rescue/rescue.ts";
+import { firstOffsetOf } from "../../../src/offline/restore/best-copy.ts";
+import { restoreBackup, type Restored } from "../../../src/offline/restore/restore-backup.ts";
 import { DATA_DIRECTORY } from "../../../src/sim/cluster/sim-log.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import { listBackups } from "../../../src/storage/backup/backup-folder.ts";

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { historiesOf } from "../../../src/runtime/offline/restore/histories.ts";
-import { planPruning, pruneBackups } from "../../../src/runtime/offline/restore/prune-backups.ts";
-import { restoreBackup } from "../../../src/runtime/offline/restore/restore-backup.ts";
-import { faultsOf } from "../../../src/runtime/offline/restore/verify-backup.ts";
+import { historiesOf } from "../../../src/offline/restore/histories.ts";
+import { planPruning, pruneBackups } from "../../../src/offline/restore/prune-backups.ts";
+import { restoreBackup } from "../../../src/offline/restore/restore-backup.ts";
+import { faultsOf } from "../../../src/offline/restore/verify-backup.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import {
   type Backup,

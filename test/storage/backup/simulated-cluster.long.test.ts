@@ -14,7 +14,7 @@ import { RestartedCluster } from "../../../src/sim/matrix/restarted-cluster.ts";
 import type { Simulation } from "../../../src/sim/cluster/simulation.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
 import { createBackup } from "../../../src/storage/backup/create-backup.ts";
-import { restoreBackup } from "../../../src/runtime/offline/restore/restore-backup.ts";
+import { restoreBackup } from "../../../src/offline/restore/restore-backup.ts";
 import { lines, verify } from "../support/written-disk.ts";
 
 const LIMIT_MS = 60_000;

@@ -9,7 +9,7 @@ import { deferred } from "../../../src/common/promises.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { withOverrides, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
-import { nodeFileSystem } from "../../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
 import {
   append,
   bytesOf,

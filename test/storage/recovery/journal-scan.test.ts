@@ -8,7 +8,7 @@ import { listSegments } from "../../../src/storage/recovery/list.ts";
 import { repairDataDirectory } from "../../../src/storage/recovery/repair.ts";
 import { verifyDataDirectory } from "../../../src/storage/recovery/verify.ts";
 import { LogsCluster } from "../../runtime/features/named-logs/logs-cluster.ts";
-import { gathered } from "../../runtime/offline/rescue/copied-directories.ts";
+import { gathered } from "../../offline/rescue/copied-directories.ts";
 import { counted, lines, verify } from "../support/written-disk.ts";
 
 const JOURNAL = "n1/journal";

@@ -3,7 +3,7 @@ import { Offset } from "../../../src/common/brand.ts";
 import { Budget } from "../../../src/common/budget.ts";
 import { deferred } from "../../../src/common/promises.ts";
 import { SimDisk } from "../../../src/sim/disk/sim-disk.ts";
-import { openRemoteStore } from "../../../src/storage/node-remote-store.ts";
+import { openRemoteStore } from "../../../src/storage/system/remote-store.ts";
 import { BlockCache } from "../../../src/storage/remote/block-cache.ts";
 import { LogsCluster } from "../../runtime/features/named-logs/logs-cluster.ts";
 import { FakeBucket } from "../../support/fake-bucket.ts";

@@ -208,7 +208,7 @@ describe("a process whose share hangs", () => {
     // Opening a named pipe blocks until somebody writes to it.
     execFileSync("mkfifo", [join(folder, "c1/1")]);
 
-    const built = new URL("../../../dist/storage/node-remote-store.js", import.meta.url);
+    const built = new URL("../../../dist/storage/system/remote-store.js", import.meta.url);
     const program = `
       import { openRemoteStore } from "${built.href}";
       const store = await openRemoteStore(${JSON.stringify(folder)});

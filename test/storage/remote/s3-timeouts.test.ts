@@ -5,7 +5,7 @@ import { Readable } from "node:stream";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import type { Scheduler } from "../../../src/common/ports.ts";
 import { systemScheduler } from "../../../src/common/system-ports.ts";
-import { openRemoteStore } from "../../../src/storage/node-remote-store.ts";
+import { openRemoteStore } from "../../../src/storage/system/remote-store.ts";
 import { type RemoteStore, withDeadlines } from "../../../src/storage/remote/remote-store.ts";
 import { until } from "../../support/until.ts";
 

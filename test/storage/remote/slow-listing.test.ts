@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { systemScheduler } from "../../../src/common/system-ports.ts";
-import { nodeFileSystem } from "../../../src/storage/node-file-system.ts";
-import { openRemoteStore } from "../../../src/storage/node-remote-store.ts";
+import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
+import { openRemoteStore } from "../../../src/storage/system/remote-store.ts";
 import { FolderStore, withDeadlines } from "../../../src/storage/remote/remote-store.ts";
 import { FakeBucket } from "../../support/fake-bucket.ts";
 

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { nodeFileSystem } from "../../../src/storage/node-file-system.ts";
+import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
 import { FolderStore } from "../../../src/storage/remote/remote-store.ts";
 
 function newShare(): string {

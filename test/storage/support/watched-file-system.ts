@@ -1,5 +1,5 @@
 import fs from "node:fs";
-import type * as unwatched from "../../../src/storage/node-file-system.ts";
+import type * as unwatched from "../../../src/storage/system/file-system.ts";
 
 type Done = (error: Error | null, descriptor?: number) => void;
 
@@ -51,7 +51,7 @@ function sync(descriptor: number, done: Done): void {
 
 /** Loads a second copy of the adapter, because it picks its system calls when it is loaded. */
 async function loadWatched(): Promise<typeof unwatched> {
-  const copy = `${import.meta.dirname}/../../../src/storage/node-file-system.ts?watched`;
+  const copy = `${import.meta.dirname}/../../../src/storage/system/file-system.ts?watched`;
   Object.assign(fs, { open, close, fsync: sync, fdatasync: sync });
   try {
     return (await import(copy)) as typeof unwatched;

@@ -19,7 +19,7 @@ const MAY_BLOCK =
 const NO_DATA_DISK = /^src\/server\/(node-config|package-files|process-metrics|line-output)\.ts/;
 
 /** This file blocks only in a listener for the exit of the process, which cannot await. */
-const AT_EXIT = "src/storage/node-own-claims.ts";
+const AT_EXIT = "src/storage/system/own-claims.ts";
 
 /** Finds calls of `node:fs` that block the event loop of a node while its disk hangs. */
 export function blockingFileCalls(files: readonly SourceFile[]): readonly Fault[] {

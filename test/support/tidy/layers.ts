@@ -13,7 +13,7 @@ interface Layer {
 }
 
 const GRPC = ["@grpc/", "grpc-health-check"];
-const BELOW_RUNTIME = ["common", "raft", "storage", "statemachine", "wire", "transport"];
+const BELOW_RUNTIME = ["common", "raft", "storage", "statemachine", "wire", "answers", "transport"];
 
 /** The layers of the source, lowest first. `cli` may import anything. */
 export const LAYERS: Readonly<Record<string, Layer>> = {
@@ -23,21 +23,28 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   storage: { folders: ["common"], types: ["raft"], packages: ["@aws-sdk/", "lru-cache"] },
   statemachine: { folders: ["common"], types: ["raft"] },
   wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },
+  answers: { folders: ["common", "wire"] },
+  input: { folders: ["common", "wire"] },
   transport: { folders: ["common", "wire"], types: ["raft"], packages: GRPC },
   runtime: { folders: BELOW_RUNTIME, packages: ["lru-cache", "yaml", "zod"] },
-  service: { folders: ["common", "wire", "runtime"], types: ["statemachine"], packages: GRPC },
+  offline: { folders: [...BELOW_RUNTIME, "runtime"] },
+  service: {
+    folders: ["common", "wire", "answers", "input", "runtime"],
+    types: ["statemachine"],
+    packages: GRPC,
+  },
   kafka: {
     folders: ["common", "wire", "runtime", "service"],
     types: ["statemachine"],
     packages: ["hysnappy"],
   },
   server: { folders: [...BELOW_RUNTIME, "runtime", "service", "kafka"], packages: ["pino"] },
-  client: { folders: ["common", "wire"], packages: GRPC },
-  pino: { folders: ["common", "wire", "client"] },
-  sim: { folders: [...BELOW_RUNTIME, "runtime", "service", "kafka", "client"] },
+  client: { folders: ["common", "wire", "answers", "input"], packages: GRPC },
+  pino: { folders: ["common", "wire", "input", "client"] },
+  sim: { folders: [...BELOW_RUNTIME, "runtime", "offline", "service", "kafka", "client"] },
   // The sandbox is a simulation; the page is drawn with preact.
   view: {
-    folders: ["common", "wire", "sim"],
+    folders: ["common", "wire", "answers", "sim"],
     packages: ["preact", "buffer", "pako", "@noble/hashes"],
   },
   maelstrom: { folders: [...BELOW_RUNTIME, "runtime"], packages: ["zod"] },
@@ -64,7 +71,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 
 /** The adapters for Node.js. The simulator has its own adapters in their place. */
 const NODE_ADAPTER =
-  /^src\/(storage\/node-|transport\/grpc-|common\/system-|server\/|wire\/(grpc\/(grpc-|calls)|ports\/port-calls)|service\/(server|grpc-|http)|kafka\/(port|records\/compression)|client\/(client|index))/;
+  /^src\/(storage\/system\/|transport\/grpc-|common\/system-|server\/|wire\/(grpc\/(grpc-|calls)|ports\/port-calls)|service\/(server|grpc-|http)|kafka\/(port|records\/compression)|client\/(client|index))/;
 
 const INSIDE_CORE = /^src\/raft\/(?!index\.ts$)/;
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { COPY_CLOSED } from "../../../src/common/event-text.ts";
+import { COPY_CLOSED } from "../../../src/common/text/event-text.ts";
 import { badgeText, electionText, layoutOf, stateText } from "../../../src/view/page/layout.ts";
 
 describe("the stage of an election", () => {

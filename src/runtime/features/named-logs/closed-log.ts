@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import { COPY_CLOSED } from "../../../common/event-text.ts";
+import { COPY_CLOSED } from "../../../common/text/event-text.ts";
 import { logAsLastWord } from "../../../common/log-hints.ts";
 import type { LogId, NamedLog } from "../../../common/log-id.ts";
 import { partitionsOf } from "../../../common/partition-name.ts";

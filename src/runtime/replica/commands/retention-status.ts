@@ -1,8 +1,8 @@
 import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
 import { type OffsetRange, rangeText } from "../../../storage/log-layout.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
-import { ageText } from "../../config/quantity.ts";
-import { sizeText } from "../../../common/event-text.ts";
+import { ageText } from "../../../common/text/quantity.ts";
+import { sizeText } from "../../../common/text/event-text.ts";
 import {
   type VisibilityCheck,
   type Unprocessed,

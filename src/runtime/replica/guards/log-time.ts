@@ -1,6 +1,6 @@
 import type { NodeId } from "../../../common/brand.ts";
 import { DoublingDelay } from "../../../common/doubling-delay.ts";
-import { joinNames } from "../../../common/event-text.ts";
+import { joinNames } from "../../../common/text/event-text.ts";
 import { majorityOf } from "../../../common/membership.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { LogContext } from "../../context.ts";

@@ -6,7 +6,7 @@ import { FIT, type RaftStatus } from "../../../raft/index.ts";
 import { type Cursor, isGroup } from "../../../statemachine/cursors.ts";
 import type { LogState } from "../../../statemachine/log-state.ts";
 import type { WriteAheadLog } from "../../../storage/log/write-ahead-log.ts";
-import { backlogOf, liveCount, type ReadRange } from "../../../wire/answers/group-position.ts";
+import { backlogOf, liveCount, type ReadRange } from "../../../answers/group-position.ts";
 import { flag, readersOf } from "../../observers/metrics/computed-metrics.ts";
 import { type Lazy, mapLazily, type NodeMetrics } from "../../observers/metrics/metrics.ts";
 import { spareVoters } from "../../observers/spare-voters.ts";

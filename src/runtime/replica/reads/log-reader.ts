@@ -1,6 +1,6 @@
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import { timeText } from "../../../common/event-text.ts";
+import { timeText } from "../../../common/text/event-text.ts";
 import { LostFileError } from "../../../storage/disk/file-system.ts";
 import { LookupTrail } from "../../../storage/lookup-trail.ts";
 import type { FrameRun, RecordLocation } from "../../../storage/types.ts";

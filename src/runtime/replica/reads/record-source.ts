@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import { LogIndex, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import { timeText } from "../../../common/event-text.ts";
+import { timeText } from "../../../common/text/event-text.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import type { TimePeriod } from "../../../common/time-period.ts";
 import { unlocatedFrom } from "../../../statemachine/remote-segments.ts";

@@ -1,6 +1,6 @@
 import type { LogIndex, NodeId, Offset } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
-import { joinNames } from "../../../common/event-text.ts";
+import { joinNames } from "../../../common/text/event-text.ts";
 import { keyHistoryWarning, withLogFlag } from "../../../common/log-hints.ts";
 import type { LogRef } from "../../../common/log-id.ts";
 import type { Raft } from "../../../raft/index.ts";

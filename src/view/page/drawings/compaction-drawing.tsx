@@ -1,5 +1,5 @@
 import { useState } from "preact/hooks";
-import { joinNames } from "../../../common/event-text.ts";
+import { joinNames } from "../../../common/text/event-text.ts";
 import { type Bar, scaleOf } from "../../drawings/bar.ts";
 import {
   type CompactionDrawing,

@@ -1,4 +1,4 @@
-import { timeText } from "../../../common/event-text.ts";
+import { timeText } from "../../../common/text/event-text.ts";
 import type { FileLayout, FrameLayout } from "../../../common/scene/file-layout.ts";
 import type { LookupRecord } from "../../../common/scene/scene.ts";
 import { barOf, bytesText, offsetsOf, type Part } from "../../drawings/bar.ts";

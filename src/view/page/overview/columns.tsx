@@ -1,5 +1,5 @@
 // This file defines the columns of the overview's four tables.
-import { elapsedText, sizeText } from "../../../common/event-text.ts";
+import { elapsedText, sizeText } from "../../../common/text/event-text.ts";
 import type { GroupRow, LogRow, NodeRow, QueueRow } from "../../../common/scene/overview.ts";
 import { topicOf } from "../../../common/topics.ts";
 import type { Column } from "./table.tsx";

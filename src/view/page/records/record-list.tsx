@@ -1,5 +1,5 @@
 import { useMemo, useState } from "preact/hooks";
-import { timeText } from "../../../common/event-text.ts";
+import { timeText } from "../../../common/text/event-text.ts";
 import type { RecordPicture, WholeRecord } from "../../../common/scene/scene.ts";
 import { offsetText } from "../../numbers.ts";
 import { splitAtMatches, visible } from "../../value-formats.ts";

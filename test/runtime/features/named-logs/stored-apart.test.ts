@@ -11,7 +11,7 @@ import { verify } from "../../../storage/support/written-disk.ts";
 import { testKey } from "../../../support/encryption.ts";
 import { REMOTE } from "../../replica/features/remote-storage/remote-cluster.ts";
 import { LogsCluster } from "./logs-cluster.ts";
-import { gathered } from "../../offline/rescue/copied-directories.ts";
+import { gathered } from "../../../offline/rescue/copied-directories.ts";
 
 describe("the encryption of a named log", () => {
   it("depends on the log's id, even after a compaction", async () => {

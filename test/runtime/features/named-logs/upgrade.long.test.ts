@@ -2,11 +2,11 @@ import { describe, expect, it } from "vitest";
 import { CLUSTER_VERSION } from "../../../../src/common/cluster-version.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
-import { Rescue } from "../../../../src/runtime/offline/rescue/rescue.ts";
+import { Rescue } from "../../../../src/offline/rescue/rescue.ts";
 import { upgrade } from "../../../../src/service/upgrade.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { byTier } from "../../../support/seed.ts";
-import { gathered, putBack } from "../../offline/rescue/copied-directories.ts";
+import { gathered, putBack } from "../../../offline/rescue/copied-directories.ts";
 import { logOn, LogsCluster, withMutedLogs, withOldPeers } from "./logs-cluster.ts";
 
 const OLD_VERSION = 7;

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { filesOf, LogsCluster } from "../../features/named-logs/logs-cluster.ts";
-import { gathered, putBack } from "../../offline/rescue/copied-directories.ts";
-import { planOf } from "../../offline/rescue/rescue-steps.ts";
+import { gathered, putBack } from "../../../offline/rescue/copied-directories.ts";
+import { planOf } from "../../../offline/rescue/rescue-steps.ts";
 
 const hasConflict = (host: SimHost, id?: string) => {
   const log = id === undefined ? host.node?.defaultLog : host.node?.find(id);

@@ -1,5 +1,5 @@
 // A year in which all readers begin at the worst moments, without waiting for the nodes.
-import { restoreBackup } from "../../../../src/runtime/offline/restore/restore-backup.ts";
+import { restoreBackup } from "../../../../src/offline/restore/restore-backup.ts";
 import { REAL_LIMITS } from "../../../../src/sim/options.ts";
 import { listBackups } from "../../../../src/storage/backup/backup-folder.ts";
 import { backUp, FOLDER, verify } from "../backups.ts";

@@ -1,5 +1,5 @@
 import { writtenMs } from "../../../../common/time-period.ts";
-import { ageText } from "../../../config/quantity.ts";
+import { ageText } from "../../../../common/text/quantity.ts";
 import { MAX_SKEW_MS } from "../../guards/log-time.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { Cleaner } from "../cleaner.ts";

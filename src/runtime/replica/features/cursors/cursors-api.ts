@@ -3,7 +3,7 @@ import type { Pace } from "../../../../common/pace.ts";
 import type { LogError } from "../../../../common/errors.ts";
 import type { GroupActivity } from "../../../../common/scene/scene.ts";
 import type { Cursor, CursorKind, SourceId } from "../../../../statemachine/cursors.ts";
-import type { ReadRange } from "../../../../wire/answers/group-position.ts";
+import type { ReadRange } from "../../../../answers/group-position.ts";
 import type { ProducerOpened } from "../../appends/append-api.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
 import type { KafkaGroupsApi } from "./kafka-groups-api.ts";

@@ -18,7 +18,7 @@ import {
   type OpenedCursor,
   type SourceId,
 } from "../../../../statemachine/cursors.ts";
-import { backlogOf, liveCount, type ReadRange } from "../../../../wire/answers/group-position.ts";
+import { backlogOf, liveCount, type ReadRange } from "../../../../answers/group-position.ts";
 import { needsHold, type StoredConsumers } from "../holds/stored-consumers.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
 import type { ReplicaContext } from "../../replica-context.ts";

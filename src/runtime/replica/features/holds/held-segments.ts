@@ -1,6 +1,6 @@
 import type { LogIndex } from "../../../../common/brand.ts";
 import type { SegmentStatus } from "../../../../storage/types.ts";
-import { sizeText } from "../../../../common/event-text.ts";
+import { sizeText } from "../../../../common/text/event-text.ts";
 import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { bytesOf, hasRecords, type RetentionDecision } from "../../truncation/retention.ts";

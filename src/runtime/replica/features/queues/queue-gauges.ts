@@ -1,7 +1,7 @@
 import { CLOSE_REASONS } from "../../../../statemachine/queue-controls.ts";
 import { type Queue, trimmedCount } from "../../../../statemachine/queues.ts";
-import type { ReadRange } from "../../../../wire/answers/group-position.ts";
-import { queueLagOf, queueStopOf } from "../../../../wire/answers/queue-info.ts";
+import type { ReadRange } from "../../../../answers/group-position.ts";
+import { queueLagOf, queueStopOf } from "../../../../answers/queue-info.ts";
 import { readersOf } from "../../../observers/metrics/computed-metrics.ts";
 import type { NodeMetrics, Series } from "../../../observers/metrics/metrics.ts";
 import type { QueueStatus } from "./queues-api.ts";

@@ -1,7 +1,7 @@
 import { partitionPoint } from "../../../../common/binary-search.ts";
 import { LogIndex } from "../../../../common/brand.ts";
 import { LogError } from "../../../../common/errors.ts";
-import { eventText } from "../../../../common/event-text.ts";
+import { eventText } from "../../../../common/text/event-text.ts";
 import { keyHistoryWarning, withLogFlag } from "../../../../common/log-hints.ts";
 import { randomHex } from "../../../../common/ports.ts";
 import { Sequencer } from "../../../../common/promises.ts";

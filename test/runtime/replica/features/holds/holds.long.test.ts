@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../../../src/common/brand.ts";
 import { LogError } from "../../../../../src/common/errors.ts";
 import { DEFAULT_LOG } from "../../../../../src/common/log-id.ts";
-import { readerControls } from "../../../../../src/runtime/offline/offline-entries.ts";
+import { readerControls } from "../../../../../src/offline/offline-entries.ts";
 import { LogInitializer } from "../../../../../src/runtime/replica/appends/log-initializer.ts";
 import { StoredConsumers } from "../../../../../src/runtime/replica/features/holds/stored-consumers.ts";
 import type { Replica } from "../../../../../src/runtime/replica/replica.ts";

@@ -5,8 +5,8 @@ import { SimRemoteStore } from "../../../../../src/sim/cluster/remote-store.ts";
 import type { SimDisk } from "../../../../../src/sim/disk/index.ts";
 import type { SmallCluster } from "../../../../support/small-cluster.ts";
 import { LogsCluster } from "../../../features/named-logs/logs-cluster.ts";
-import { gathered, putBack } from "../../../offline/rescue/copied-directories.ts";
-import { change, join, killAll, replicaOf } from "../../../offline/rescue/rescue-steps.ts";
+import { gathered, putBack } from "../../../../offline/rescue/copied-directories.ts";
+import { change, join, killAll, replicaOf } from "../../../../offline/rescue/rescue-steps.ts";
 import { REMOTE, RemoteCluster } from "./remote-cluster.ts";
 
 /** Makes the leader the only voter. Returns it, and one of the removed nodes. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../../src/common/brand.ts";
 import { seededRandom } from "../../../../../src/common/ports.ts";
 import { deferred } from "../../../../../src/common/promises.ts";
-import { Rescue } from "../../../../../src/runtime/offline/rescue/rescue.ts";
+import { Rescue } from "../../../../../src/offline/rescue/rescue.ts";
 import { SimDisk } from "../../../../../src/sim/disk/index.ts";
 import type { BackupSource } from "../../../../../src/storage/backup/copy-log.ts";
 import type { RemoteStore } from "../../../../../src/storage/remote/remote-store.ts";

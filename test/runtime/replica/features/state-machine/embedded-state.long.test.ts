@@ -9,7 +9,7 @@ import {
   lastDisk,
   planOf,
   replicaOf,
-} from "../../../offline/rescue/rescue-steps.ts";
+} from "../../../../offline/rescue/rescue-steps.ts";
 
 /** Starts nodes whose states the test sets by hand. A state without `appliedTo` keeps up. */
 async function embedded() {

@@ -1,0 +1,60 @@
+import type { LogId } from "../common/log-id.ts";
+import type { Membership } from "../common/membership.ts";
+import { logSuffix } from "../common/log-hints.ts";
+import { type Control, encodeControl } from "../statemachine/control.ts";
+import { generationsOf, stopsOfGroups } from "../statemachine/cursors.ts";
+import { renewalsOfHolds } from "../statemachine/holds.ts";
+import { endOfGeneration } from "../statemachine/kafka-generations.ts";
+import type { LogState } from "../statemachine/log-state.ts";
+import { encodeMembers } from "../statemachine/members.ts";
+import { renewalsOfQueues } from "../statemachine/queues.ts";
+import type { StampInput } from "../storage/types.ts";
+
+/* Entries that a restore or a rescue appends while no node runs. */
+const WITHOUT_RECORDS = { recordCount: 0, producer: undefined } as const;
+
+export function controlEntry(control: Control): StampInput {
+  return { ...WITHOUT_RECORDS, type: "control", payload: encodeControl(control) };
+}
+
+export function membersEntry(membership: Membership): StampInput {
+  return { ...WITHOUT_RECORDS, type: "config", payload: encodeMembers(membership) };
+}
+
+/** A log as the new cluster has it. */
+export interface NewLog {
+  readonly id: LogId;
+  readonly name: string;
+  readonly state: LogState;
+  readonly firstOffset: number;
+  readonly nextOffset: number;
+}
+
+/** Returns the entries that fit the groups and queues of a log to the logs of the new cluster. */
+export function readerControls(state: LogState, logs: readonly NewLog[]): readonly Control[] {
+  const endOf = endsOf(logs);
+  return [
+    // The members of every Kafka group must join again, because they may have read records that the
+    // new cluster, which is built from a backup or a surviving disk, does not have.
+    ...generationsOf(state.cursors).map(endOfGeneration),
+    ...stopsOfGroups(state.cursors, endOf),
+    ...renewalsOfQueues(state.queues, endOf),
+    ...renewalsOfHolds(state.holds),
+  ];
+}
+
+/** Returns a warning for each log in which a restore or a rescue stops consumer groups. */
+export function stoppedGroupWarnings(logs: readonly NewLog[]): readonly string[] {
+  return logs.flatMap(({ name, state }) => {
+    const { length } = stopsOfGroups(state.cursors, endsOf(logs));
+    if (length === 0) return [];
+    return (
+      `the log ${name} has groups beyond the end of their source, which are stopped (${length}): ` +
+      `see \`balsa group list${logSuffix(name)}\``
+    );
+  });
+}
+
+function endsOf(logs: readonly NewLog[]): (source: LogId) => number | undefined {
+  return (source) => logs.find(({ id }) => id === source)?.nextOffset;
+}

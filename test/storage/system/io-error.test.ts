@@ -1,0 +1,43 @@
+import { chmod, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
+import { explainedError } from "../../../src/storage/system/io-error.ts";
+
+let directory = "";
+const at = (name: string): string => join(directory, name);
+
+beforeAll(async () => {
+  directory = await mkdtemp(join(tmpdir(), "balsa-obstacle-"));
+  await writeFile(at("file"), "");
+  await chmod(at("file"), 0o400);
+  await symlink("unmounted", at("link"));
+  await symlink("loop", at("loop"));
+});
+afterAll(() => rm(directory, { recursive: true }));
+
+describe("the error of a disk operation", () => {
+  it.each([
+    ["file", "is a file, not a directory"],
+    ["link", "is a link to unmounted, which cannot be reached"],
+    ["loop", "is a link to loop, which cannot be reached"],
+  ])("names the %s that is in the way", async (name, what) => {
+    const reason = `${at(name)} ${what}`;
+    await expect(nodeFileSystem.makeDirectory(at(`${name}/a/b`))).rejects.toThrow(reason);
+    await expect(nodeFileSystem.open(at(`${name}/a`), "read")).rejects.toThrow(reason);
+    await expect(nodeFileSystem.lock(at(name))).rejects.toThrow(reason);
+  });
+
+  // The test gives the code itself, because root is never denied.
+  it.each([
+    ["open", "file", "file", 400],
+    ["create", "a/b", "", 700],
+    ["remove", "file", "", 700],
+  ])("names the owner and mode that forbid to %s %s", async (action, name, obstacle, mode) => {
+    const { message } = await explainedError(action, at(name), "EACCES");
+    expect(message).toContain(
+      `${at(obstacle)} belongs to user ${process.geteuid?.()} and has mode ${mode}`,
+    );
+  });
+});

@@ -151,7 +151,8 @@ describe("A named log", () => {
     for (const name of ["sorce", "soruce", "Source", "src", "sources", "sourceLog", "fromLog"]) {
       expect(() => client.group("g", { [name]: "orders" })).toThrow(`no option "${name}"`);
     }
-    const config = { topic: "shop", sourceMap: true, src: 1 };
+    expect(() => client.group("g", { topic: "shop" } as object)).toThrow("chooses a log");
+    const config = { sourceMap: true, src: 1 };
     expect(client.group("g", config).generation).toBe(0);
   });
 

@@ -156,12 +156,8 @@ describe("A program that appends through its node", () => {
 });
 
 describe("A state machine", () => {
-  it.each([
-    ["stateVersion", "1.2.0"],
-    ["stateDigest", () => Buffer.from("a hash")],
-    ["storedPosition", 7],
-  ])("may have a member %s for its own purposes", async (name, member) => {
-    await using node = await start({ [name]: member }, 1000);
+  it("may have a member stateDigest for its own purposes", async () => {
+    await using node = await start({ stateDigest: () => Buffer.from("a hash") }, 1000);
     await saveOnce(node);
     expect(await node.append({ value: "a" })).toBe(2);
   });

@@ -421,9 +421,10 @@ describe("a restore from several backups", () => {
   async function clean(cluster: LogsCluster, log: NamedLog | undefined, before?: number) {
     const leader = await cluster.leaderOf(log);
     const { maintenance } = leader.replica();
-    if (before !== undefined) await cluster.result(maintenance.trim(Offset(before)));
     const start = () => leader.status().raft?.prev.index ?? 0;
-    const [was, index] = [start(), await cluster.result(maintenance.triggerSnapshot())];
+    const was = start();
+    if (before !== undefined) await cluster.result(maintenance.trim(Offset(before)));
+    const index = await cluster.result(maintenance.triggerSnapshot());
     await cluster.until("it is cleaned", () => (before ? start() > was : start() >= index));
     await cluster.simulation.runFor(2000);
   }

@@ -51,7 +51,7 @@ const STAMP = {
   timestamp: 1,
 };
 const FRAME = Buffer.from(encodeFrame(STAMP as never, BATCH, 0).bytes);
-const RECORD = '{"key":{"base64":"QQ=="}, "value":{"a":[1,"\\""]},"headers":{"h":"1"},"x":2}';
+const RECORD = '{"key":{"base64":"QQ=="}, "value":{"a":[1,"\\""]},"headers":{"h":"1"},"offset":2}';
 const SCENARIO = "summary: s\ncalm: 1s-2s\nfaults:\n  - { do: kill, node: any, for: 5ms }\n";
 const TRACE =
   '{"balsaTrace":1,"options":{"seed":1,"nodes":3,"faultsMs":1,"faults":"default","skip":[2]},"violations":[]}\n{}\n';

@@ -5,6 +5,8 @@ import { ClientProcess } from "../../../../src/sim/calls/client-process.ts";
 import type { SimHost } from "../../../../src/sim/cluster/host.ts";
 import { ALL_KEPT, ALL_LOST, randomOutcomes } from "../../../../src/sim/disk/write-outcome.ts";
 import type { SimulationOptions } from "../../../../src/sim/options.ts";
+import { LOG_LIST_FORMAT } from "../../../../src/storage/disk/log-list.ts";
+import { decodeRecord } from "../../../../src/storage/disk/paired-record.ts";
 import { noCounts, verifyPath } from "../../../../src/storage/recovery/verify.ts";
 import { filesOf, logOn, LogsCluster } from "./logs-cluster.ts";
 

@@ -161,7 +161,7 @@ export const RECOVERY: Lesson = {
       hint: "In Recovery, click Start.",
       solution: startAgain,
       needsAllNodes: true,
-      watch: (begin) => (now) => hasUsed(begin, now, "write", ".index") && now.isLevel,
+      watch: (begin) => (now) => hasUsed(begin, now, "write", ".index") && now.hasCaughtUp(begin),
     },
   ],
   scenario: { seed: 1, nodes: 3, actions: [], variant: "batches" },

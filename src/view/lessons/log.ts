@@ -404,9 +404,19 @@ export const SNAPSHOT: Lesson = {
   ],
 };
 
-/** Whether every node has compacted its log after `begin`. */
+/** The last entry that the compacted segments of `node` cover. */
+function compactedIndexOf(moment: Moment, node: string): number {
+  const { segments = [] } = moment.viewOf(node);
+  return segments.findLast(({ state }) => state === "compacted")?.lastIndex ?? 0;
+}
+
+/** Whether every node has compacted its log after `begin`. Its row shows that a little later. */
 function haveCompacted(begin: Moment, now: Moment): boolean {
-  return now.nodes.every((node) => now.happened("compaction.finished", begin, node));
+  return now.nodes.every(
+    (node) =>
+      now.happened("compaction.finished", begin, node) &&
+      compactedIndexOf(now, node) > compactedIndexOf(begin, node),
+  );
 }
 
 export const COMPACTION: Lesson = {

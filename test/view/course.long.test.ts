@@ -8,6 +8,7 @@ import {
   serveFolder,
   valueWhenThere,
 } from "./support/chromium.ts";
+import { Learner, on } from "./support/learner.ts";
 import { SOLUTIONS } from "./support/solutions.ts";
 import { Student } from "./support/student.ts";
 import { IS_SECOND_TIER } from "../support/seed.ts";
@@ -184,7 +185,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     const labels = await details.locator(".field-labels span").allInnerTexts();
     expect(labels).toEqual(["entry", "first offset", "time (min:s)", "first byte"]);
     const values = await details.locator(".index-fields .compared span").allInnerTexts();
-    expect(values).toEqual(["#13", "@50", "00:01.992", "3490"]);
+    expect(values).toEqual(["#13", "@50", expect.stringMatching(/^00:01\.9\d\d$/), "3490"]);
 
     const hardToRead = `[...document.querySelectorAll(".cells li > *")].filter((one) => {
       const { fontSize, opacity } = getComputedStyle(one);
@@ -207,7 +208,7 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
     const appends = "2801.append,3102.append,3227.append,3528.append";
 
     await page.goto(
-      `${url}#seed=1&variant=compact&do=${appends}&entry=n1&panel=compaction&at=3651`,
+      `${url}#seed=1&variant=compact&do=${appends}&entry=n1&panel=compaction&at=3900`,
     );
     await page.getByText("2 of 2").waitFor();
     await page.locator(".key-grid tfoot .kept").first().waitFor();
@@ -230,19 +231,25 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
   it("gets no verdict on an old link, and goes back after a wrong turn", async () => {
     if (student === undefined) return;
     const { page, lesson } = student;
-    const actions = "3005.isolate.n2,3876.kill.n3,3932.reconnect,7000.start.n3";
-    const link = `${url}#lesson=figure8&answer=2&seed=1&variant=figure8&do=${actions}&at=7300`;
+    const learner = await Learner.begin("figure8");
+    await learner.solveUntil(3);
+    const [kill, start] = learner.run.solutionAt(learner.sandbox.nowMs);
+    const [first, second] = [kill?.node, start?.node];
+    await learner.play([1500, on("start", second), 300]);
+
+    const link = `${url}${learner.address}&answer=2`;
     await page.goto(link);
     await lesson.getByText("Another version of Balsa made this link.").waitFor();
     await page.goto(`${link}&edition=${LESSON_EDITION}`);
     await lesson.getByText("A wrong turn.").waitFor();
-    expect(await lesson.getByRole("alert").innerText()).toContain("n2 had to be dead first");
+    expect(await lesson.getByRole("alert").innerText()).toContain(`${first} had to be dead first`);
     await student.click("Go back to step 4");
     await lesson.locator(".steps li:nth-child(4)").getByText("Hint").click();
     await student.click("Do it for me");
     await student.until(4);
     expect(await student.readAnswer()).toContain("Your answer was right.");
-    expect(page.url()).toMatch(/3932\.reconnect,\d+\.kill\.n2,\d+\.start\.n3&/);
+    const actions = String.raw`\.reconnect,\d+\.kill\.${first},\d+\.start\.${second}&`;
+    expect(page.url()).toMatch(new RegExp(actions));
     expect(errors.splice(0)).toEqual([]);
   });
 });

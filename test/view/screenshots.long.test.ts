@@ -33,7 +33,13 @@ interface Screenshot {
 
 const PICTURES: Readonly<Record<string, Screenshot>> = {
   "election.png": {
-    open: (page, url) => page.goto(`${url}#seed=1&do=5000.kill.n2&at=5065`),
+    async open(page, url) {
+      await page.goto(`${url}#seed=1&do=5000.kill.n2&at=5200`);
+      const vote = `globalThis.viewer?.history.messagesBetween(5000, 5200)
+        .find(({ type, fields }) => type === "RequestVoteResult" && !fields.preVote)`;
+      const sentMs = await valueWhenThere<number>(page, `${vote}?.sentMs`);
+      await page.evaluate(`viewer.seek(${Math.ceil(sentMs) + 1})`);
+    },
     shows: ["n2 is killed", "n3 is a candidate in term 2", "n1 to n3: yes."],
   },
   "snapshot.png": {

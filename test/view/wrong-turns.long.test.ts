@@ -12,7 +12,7 @@ type Way = [id: string, right: number, moves: readonly (Action | number)[]];
 
 /** Each way ends with the explanation, and the step to which the lesson offers to go back. */
 const WRONG_TURNS: readonly [what: string, ...Way, why: RegExp, back: number][] = [
-  ["starts the second leader first", "figure8", 3, [on("start", "n3"), 900], /had to be dead/, 3],
+  ["starts the second leader first", "figure8", 3, [on("start", "n1"), 900], /had to be dead/, 3],
   ["reconnects too early", "figure8", 1, [on("reconnect"), 100], /stay cut off/, 1],
   [
     "starts a node too early",
@@ -52,7 +52,7 @@ const WRONG_TURNS: readonly [what: string, ...Way, why: RegExp, back: number][] 
 
 const EXPLORING: readonly Way[] = [
   ["kill", 0, [on("kill", "n1"), 2000, on("start", "n1"), 500]],
-  ["figure8", 3, [on("append"), on("find", "n3", "1"), 500]],
+  ["figure8", 3, [on("append"), on("find", "n1", "1"), 500]],
   ["membership", 1, [on("kill", "n1"), 600, on("start", "n1"), 600, on("kill", "n3"), 2000]],
   ["retention", 0, [on("pause", "n1"), 2000, on("resume", "n1"), 100]],
 ];
@@ -62,10 +62,10 @@ const EXPLORING: readonly Way[] = [
  * misread: raise `LESSON_EDITION` if that edition is released, and make these links again.
  */
 const HANDED_IN = [
-  "#lesson=kill&edition=4&seed=1&do=4905.kill.n2,5075.start.n2&at=5283",
-  "#lesson=figure8&edition=4&seed=1&variant=figure8" +
-    "&do=3005.isolate.n2,3876.kill.n3,3932.reconnect,5270.kill.n2,5270.start.n3&at=7140",
-  "#lesson=snapshot&edition=4&seed=2&variant=quiet&do=2807.kill.n1," +
+  "#lesson=kill&edition=5&seed=1&do=4905.kill.n2,5075.start.n2&at=5283",
+  "#lesson=figure8&edition=5&seed=1&variant=figure8" +
+    "&do=3001.isolate.n2,3801.kill.n1,3841.reconnect,5161.kill.n2,5161.start.n1&at=8800",
+  "#lesson=snapshot&edition=5&seed=2&variant=quiet&do=2807.kill.n1," +
     [2847, 3248, 3553, 3947, 4307, 4707, 5048, 5448, 5807, 6207, 6548, 6948, 7289, 7707]
       .map((atMs) => `${atMs}.append,`)
       .join("") +
@@ -101,7 +101,7 @@ describe("a lesson", () => {
     await learner.solveUntil(3);
     await learner.play([on("kill", "leader"), 100]);
     expect(learner.run.solutionAt(learner.sandbox.nowMs)).toMatchObject([
-      { verb: "start", node: "n3" },
+      { verb: "start", node: "n1" },
     ]);
   });
 

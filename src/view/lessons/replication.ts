@@ -234,7 +234,9 @@ export const FIGURE_8: Lesson = {
     },
     {
       text: "Kill the leader, then start the second one. It wins, and replaces those entries.",
-      hint: "First Kill in the row of the filled circle. Then Start in the other row that is down.",
+      hint:
+        "First Kill in the row of the filled circle. Then Start in the other row that is down. " +
+        "A node that starts waits a few seconds for a silent one, before it tries to win.",
       solution: (now, begin) => {
         if (now.stopped.includes(begin.leader ?? "")) return startAgain(now, begin);
         return now.leader === begin.leader

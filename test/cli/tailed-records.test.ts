@@ -3,24 +3,32 @@ import { tailedRecords } from "../../src/cli/records/tailed-records.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { createTestCluster } from "../../src/testing/index.ts";
 
-it("A tail with -u skips no record that is appended while it finds the last ten", async () => {
-  await using cluster = await createTestCluster(1, { seed: 1 });
-  const client = await cluster.connect();
-  const append = () => client.producer().appendBatch(Array(12).fill("v"));
-  await append();
-  const read = client.read.bind(client);
-  vi.spyOn(client, "read").mockImplementationOnce(async (...args) => {
+it.each([
+  ["before", 14],
+  ["after", 2],
+])(
+  "A tail with -u skips no record that is appended %s it reads the last ten",
+  async (when, first) => {
+    await using cluster = await createTestCluster(1, { seed: 1 });
+    const client = await cluster.connect();
+    const append = () => client.producer().appendBatch(Array(12).fill("v"));
     await append();
-    return read(...args);
-  });
+    const read = client.read.bind(client);
+    vi.spyOn(client, "read").mockImplementationOnce(async (...args) => {
+      if (when === "before") await append();
+      const records = await read(...args);
+      if (when === "after") await append();
+      return records;
+    });
 
-  const offsets: number[] = [];
-  for await (const batch of tailedRecords(client, "default", { offset: 20 }, {})) {
-    offsets.push(...batch.map(({ offset }) => offset));
-  }
+    const offsets: number[] = [];
+    for await (const batch of tailedRecords(client, "default", { offset: 20 }, {})) {
+      offsets.push(...batch.map(({ offset }) => offset));
+    }
 
-  expect(offsets).toEqual(Array.from({ length: 18 }, (_, at) => 2 + at));
-});
+    expect(offsets).toEqual(Array.from({ length: 20 - first }, (_, at) => first + at));
+  },
+);
 
 it("A tail without flags begins ten offsets before the end if a record is corrupt", async () => {
   await using cluster = await createTestCluster(1, { seed: 1 });

@@ -167,7 +167,7 @@ describe("A group's loop over arrays", () => {
       ["maxRecords is 0", () => loose.batches({ maxRecords: 0 })],
       ["maxRecords is a string", () => loose.batches({ maxRecords: "5" })],
       ["is undefined, not a record", () => loose.append(results)],
-      ["is undefined, not a record", () => loose.append(results, records)],
+      ["options of group.append() are an Array", () => loose.append(results, records)],
       ["an empty array", () => loose.append(results, { commit: [] })],
       ["an array with an Object", () => loose.append(results, { commit: results })],
       [

@@ -67,9 +67,10 @@ async function* batchesOf(
   }
 
   // `--last` counts back from `to`, but the default is the end of the log, whatever `to` says.
-  const end = await findEnd();
-  const finding = newest(log, from.last, isDefault ? "end" : end, consistency);
+  const finding = newest(log, from.last, isDefault ? "end" : await findEnd(), consistency);
   const found = await (isDefault ? finding.catch(despiteCorruption) : finding);
+  // An end from before the search would hide the records that were appended during it.
+  const end = await findEnd();
   yield found.first.filter(({ offset }) => end === "end" || offset < end);
 
   const rest = { from: found.from, to: !exitAtEnd ? to : end === "end" ? found.end : end };

@@ -79,7 +79,8 @@ describe("A queue on nearly full disks", () => {
 
   it("lets retention free the disks after the clocks jump with no allowance left", async () => {
     const { client, cluster, simulation, count } = await withBacklog(40);
-    await RawWorker.join(cluster);
+    // Retention would wait for the jobs of a queue that begins earlier.
+    await RawWorker.join(cluster, { firstOffset: 40 });
     await cluster.result(client.admin.changeSettings({ retentionMs: 20_000 }));
     for (const host of simulation.hosts) {
       leaveFree(host, lowBytes(simulation.options) / 2 - 1000);

@@ -17,7 +17,7 @@ describe("the producer of the sandbox", () => {
     "shows how it resolves each unknown outcome after `%s` of the leader",
     async (verb) => {
       const actions = [{ atMs: FAULT_MS, verb, node: "leader" }];
-      const scene = await sceneOf({ seed: 8, nodes: 3, variant: "retry", actions }, 6000);
+      const scene = await sceneOf({ seed: 8, nodes: 3, variant: "retry", actions }, 7500);
       const appends = appendsOf(scene);
       const acknowledged = appends.filter(({ outcome }) => outcome === "acknowledged");
       const unknown = appends.filter(({ outcome }) => outcome === "unknown");

@@ -20,8 +20,8 @@ function play(text: string, RaftClass: typeof Raft): void {
 
 const OVERSTATED_COMMIT = {
   file: "raft/raft.ts",
-  find: "larger(commitIndex, knownCommit)",
-  replace: "knownCommit > 0 ? log.lastIndex : commitIndex",
+  find: "larger(commitIndex, known)",
+  replace: "known > 0 ? log.lastIndex : commitIndex",
 };
 
 const Search = await loadSearch();

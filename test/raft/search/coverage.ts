@@ -64,6 +64,8 @@ export const OUT_OF_REACH: Readonly<Record<string, string>> = {
     "It needs five voters, which have too many states. The scenario old-denial.txt finds it.",
   "forgetful-follower-counts":
     "It needs a disk that loses synced entries, with which even the real core can lose commits.",
+  "old-majority-elects":
+    "It needs disks that are set back, and the runtime's vote floor. The simulator finds it.",
   "uncommitted-bytes-unlimited": RESOURCES,
   "follower-disk-filled": RESOURCES,
   "no-check-quorum": LIVENESS,

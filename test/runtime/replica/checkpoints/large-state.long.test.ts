@@ -9,6 +9,8 @@ import { decodeCheckpoint } from "../../../../src/storage/snapshots/checkpoint-f
 import { SmallCluster } from "../../../support/small-cluster.ts";
 
 const JOBS = 120_000;
+/** The jobs lie beyond the records of the test, because retention would wait for them. */
+const FIRST_JOB = 4000;
 
 describe("A log whose state is larger than a message", () => {
   let cluster: SmallCluster;
@@ -26,8 +28,8 @@ describe("A log whose state is larger than a message", () => {
     cluster.simulation.kill(absent);
     leader = (await cluster.leadingLog()).replica() as Replica;
     const queue = { byKey: false, hash: "0".repeat(32), name: "jobs", window: JOBS };
-    await commit({ control: "createQueue", queue, next: 0, unreserved: true });
-    for (let next = 4000; next <= JOBS; next += 4000) {
+    await commit({ control: "createQueue", queue, next: FIRST_JOB, unreserved: true });
+    for (let next = FIRST_JOB + 4000; next <= FIRST_JOB + JOBS; next += 4000) {
       const open = Array.from({ length: 4000 }, (_, at) => next - 4000 + at);
       await commit({ control: "deal", id: 1, close: {}, release: [], give: [], open, next });
     }

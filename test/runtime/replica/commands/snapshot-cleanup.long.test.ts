@@ -28,6 +28,9 @@ describe("the report of a triggered snapshot", () => {
       const { maintenance } = log.replica();
       await cluster.result(maintenance.roll());
       const files = () => maintenance.retentionStatus().filter(({ reason }) => reason !== "active");
+      await cluster.until("all are sealed", () =>
+        files().every(({ segment }) => segment.state === "sealed"),
+      );
       const bytes = () => files().reduce((sum, { segment }) => sum + segment.bytes, 0);
       const [deletedSegments, before] = [files().length, bytes()];
       const first = await trigger(cluster);

@@ -2,6 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { withChannel } from "../sim/sandbox/sandbox-operator.ts";
 import type { Tool } from "../view/page/selection.ts";
 import { findRecord } from "../answers/scene-calls.ts";
+import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
 import { encodeRecordBatch } from "../wire/records/record-batch.ts";
 import type { ScriptedCluster } from "./scripted-cluster.ts";
 import { graderHooks } from "./grader-hooks.ts";
@@ -176,12 +177,15 @@ export class ScenarioClient {
   /** @returns the first record of the answer, or words for an error. */
   async #get(node: string, fromOffset: number): Promise<Omit<Order, "told"> | string | undefined> {
     if (this.#isBehind(node, fromOffset)) return undefined;
-    const request = { fromOffset, maxBytes: 1, rawFrames: false, consistency: LOCAL } as const;
+
+    // A read of records goes on until it has one, which would hide a lookup that ends too early.
+    const request = { fromOffset, maxBytes: 1, rawFrames: true, consistency: LOCAL } as const;
     try {
       const answer = await this.#cluster.call(node, (to, signal) =>
         to.unary("Read", request, signal),
       );
-      const [record] = answer.records;
+      const records = [...iterateFrames(answer.frames)].flatMap((frame) => frameRecords(frame));
+      const record = records.find(({ offset }) => offset >= fromOffset);
       const name = new TextDecoder().decode(record?.value).replace(/\.+$/, "");
       return record && { name, offset: record.offset, index: record.index };
     } catch (thrown) {

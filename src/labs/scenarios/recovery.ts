@@ -1,3 +1,4 @@
+import { ELECTION_TIMEOUT_MS_MAX } from "../../sim/options.ts";
 import { tearNextWrite } from "../../sim/sandbox/sandbox-disks.ts";
 import { INDEX_ENTRY_BYTES, INDEX_HEADER_BYTES } from "../../storage/log/index-entry.ts";
 import type { Scenario } from "../lab.ts";
@@ -98,6 +99,8 @@ const FLIPPED_BITS: Scenario = {
 
     cluster.reconnect();
     await cluster.start("n2");
+    // After its start, n2 waits three election timeouts for the silent n1.
+    await cluster.wait(4 * ELECTION_TIMEOUT_MS_MAX);
     await cluster.elect("n2");
     if (cluster.raft("n2")?.ready !== true) return;
 

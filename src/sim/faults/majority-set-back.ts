@@ -60,6 +60,8 @@ function eraOf({ logs, members, witnesses }: Simulation): string | undefined {
     if (leader === undefined || leader.configuration.index > leader.commitIndex) return undefined;
     // A follower that has answered in this term has the term on its disk.
     if (leader.peers.some(({ matchIndex }) => matchIndex === 0)) return undefined;
+    // A keeper that has lost its vote cannot lead, so the cluster would rightly wait for a rescue.
+    if (leader.peers.some(({ admitted }) => !admitted)) return undefined;
     if (cores.some((core) => core?.currentTerm !== leader.currentTerm)) return undefined;
     parts.push(log.id, leader.currentTerm, leader.configuration.index);
   }

@@ -357,7 +357,7 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await run("cluster restart");
     await run("wait --for healthy");
 
-    await run("config set cleanup.policy=compact");
+    await run("config set cleanup.policy=compact --yes");
     await run(
       "append -K :",
       lines((at) => Buffer.from(`${at % 7}:${at}\n`)),
@@ -396,14 +396,14 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await student.details.getByText("Frame in the .log file").waitFor();
 
     // The lag of a group counts the records of its source.
-    await run("group seek billing --log orders --source default --to 19990");
+    await run("group seek billing --log orders --source default --to 19990 --create");
     await student.choosePanel("Groups");
     await page.getByRole("row", { name: /^billing default @19990 11\b/ }).waitFor();
     await run("append another");
     await page.getByRole("row", { name: /^billing default @19990 12\b/ }).waitFor();
 
     // A sign leads to the overview, and the overview to the log of the group that lost records.
-    await run("group seek late --log orders --to 0");
+    await run("group seek late --log orders --to 0 --create");
     await run("segments trim --before-offset 1 --log orders --yes");
     // A busy machine can add problems of its own, such as a slow disk.
     await student.click(/^Overview \d+ problem/);

@@ -69,7 +69,7 @@ export function withoutReturn(line: Buffer): Buffer {
 }
 
 /**
- * Splits text into lines, which end with `\n` or `\r\n`. A byte order mark is no part of a line:
+ * Splits text into lines, which end with `\n` or `\r\n`. No line includes a byte order mark:
  * joined and rotated files have one in later lines too. All other bytes are kept. As in git, an
  * input with a zero byte near its start is binary, and loses only each `\n`.
  */

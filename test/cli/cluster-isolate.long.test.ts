@@ -66,7 +66,7 @@ describe("balsa cluster isolate", () => {
     process.kill(slow, "SIGCONT");
     expect((await isolating.finished).code).toBe(0);
 
-    // This node keeps its connections, because it is told of no change.
+    // This node keeps its connections, because it learns of no change.
     await run(cluster, "cluster heal");
     const lines = readFileSync(cluster.path("Procfile"), "utf8");
     writeFileSync(cluster.path("Procfile"), lines.replace("n3:", `n3: ${CHANGES_VARIABLE}=`));

@@ -6,7 +6,7 @@ import type { LocalLog } from "../local-log.ts";
 import { PROBLEM_KINDS } from "../observers/problems.ts";
 
 const LOOK_EVERY_MS = 5000;
-/** A new or moved member is unknown to the store for a moment, which is no problem. */
+/** A new or moved member is unknown to the store for a moment, which is harmless. */
 const REPORT_AFTER_MS = 15_000;
 
 /**

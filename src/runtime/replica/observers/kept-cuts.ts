@@ -36,7 +36,7 @@ export class KeptCuts {
     const { fileSystem, stopped } = this.#context;
     if (stopped.aborted) return;
 
-    // A folder that cannot be seen is no reason to halt the log.
+    // A folder that cannot be read must not halt the log.
     const present = await Promise.all(
       this.#paths.map((path) => fileSystem.exists(path).catch(() => true)),
     );

@@ -1,8 +1,7 @@
-import type { BenchmarkName } from "./benchmarks.ts";
-
 /** One row of the table that the bench prints: a figure, what it is compared with, and its goal. */
 export interface Figure {
-  readonly name: BenchmarkName;
+  /** The name of a benchmark, or of a row of `--features`. */
+  readonly name: string;
   /** Together with `name` it identifies the figure, also in the file of an earlier run. */
   readonly what: string;
   readonly unit: "/s" | "ms" | "us" | "MiB" | "%" | "functions" | "calls";

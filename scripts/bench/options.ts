@@ -1,8 +1,11 @@
+import { randomInt } from "node:crypto";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { repositoryPath } from "../support/repository-path.ts";
 import { BENCHMARK_NAMES, type BenchmarkName, BENCHMARKS } from "./benchmarks.ts";
 import { DISK_KINDS, type DiskKind } from "./emulated-disks.ts";
+import type { FeatureOptions } from "./features/measure-features.ts";
+import { ROWS as FEATURE_ROWS, rowsIn } from "./features/rows.ts";
 import { columns } from "./figure.ts";
 import { comparesLibraries, isContest } from "./slices/contests.ts";
 import { HEADLINES } from "./slices/headlines.ts";
@@ -15,12 +18,17 @@ export const USAGE = `usage: npm run bench -- [options]
 Measures a running cluster of three nodes.
 
   --headlines       the main figures, beside etcd and NATS, in about ten minutes
+  --features        the CPU time of each feature through each interface, beside a baseline, in
+                    about five minutes; --only then names rows, such as jobs-first or 'read-*'
+  --seed N          with --features: the input of an earlier run (default: a new one)
+  --scale N         with --features: multiplies the size of each input (default 1)
+  --checkout DIR    with --features: the client and the nodes of another built checkout
   --only NAME,NAME  only these benchmarks; failover, logs-growth, record-sizes and open-… run
                     only when named
   --peers           etcd, NATS and hashicorp/raft beside Balsa, where they are installed;
                     without --only, the benchmarks that compare with them
   --kills N         leaders killed for failover (default 10)
-  --rounds N        runs of each figure; the median counts (default 3)
+  --rounds N        runs of each figure; the median counts (default 3, with --features 1)
   --slices N        turns of ${SLICE_SECONDS} seconds for each system (default 7); they replace
                     --rounds in the benchmarks with a *; open-… have shorter turns
   --dir DIR         where the run makes its temporary folder: a real disk (default data/bench)
@@ -50,6 +58,9 @@ const WHEN_NAMED: readonly BenchmarkName[] = [
   "record-sizes",
 ];
 
+const ONLY_WITH_FEATURES = ["--seed", "--scale", "--checkout"];
+const NOT_WITH_FEATURES = ["--headlines", "--against", "--disk", "--slices", "--kills"];
+
 /** Tells whether this benchmark belongs to those that `--peers` runs. */
 function hasPeers(name: BenchmarkName): boolean {
   return isContest(name) || name === "logs-start";
@@ -58,6 +69,8 @@ function hasPeers(name: BenchmarkName): boolean {
 export interface BenchOptions {
   /** The benchmarks to run. */
   readonly names: ReadonlySet<BenchmarkName>;
+  /** With these options, the rows of `--features` run in place of the benchmarks. */
+  readonly features: FeatureOptions | undefined;
   /** Whether to measure other systems, too. */
   readonly peers: boolean;
   /** Whether to print the README's table. */
@@ -97,15 +110,30 @@ function benchmarksIn(list: string): readonly BenchmarkName[] {
   });
 }
 
+function featureOptions(
+  given: Partial<Record<"only" | "seed" | "scale" | "checkout", string>>,
+): FeatureOptions {
+  return {
+    rows: given.only === undefined ? FEATURE_ROWS : rowsIn(given.only),
+    seed: given.seed === undefined ? randomInt(1, 2 ** 32) : positive("seed", given.seed),
+    scale: positive("scale", given.scale ?? "1"),
+    checkout: resolve(given.checkout ?? repositoryPath(".")),
+  };
+}
+
 /** @throws Error with one clear line */
 export function parseBenchOptions(argv: readonly string[]): BenchOptions {
   const { values } = parseArgs({
     args: [...argv],
     options: {
       headlines: { type: "boolean", default: false },
+      features: { type: "boolean", default: false },
+      seed: { type: "string" },
+      scale: { type: "string" },
+      checkout: { type: "string" },
       only: { type: "string" },
       peers: { type: "boolean", default: false },
-      rounds: { type: "string", default: "3" },
+      rounds: { type: "string" },
       slices: { type: "string", default: "7" },
       kills: { type: "string", default: "10" },
       dir: { type: "string", default: repositoryPath("data/bench") },
@@ -118,9 +146,17 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
       help: { type: "boolean", default: false },
     },
   });
-  const { headlines } = values;
+  const { headlines, features, only } = values;
+  const unusable = features ? NOT_WITH_FEATURES : ONLY_WITH_FEATURES;
+  const stray = unusable.find((flag) => argv.some((word) => word.split("=")[0] === flag));
+  if (stray !== undefined) {
+    throw new Error(
+      `${stray} does not work ${features ? "with" : "without"} --features; see --help`,
+    );
+  }
+
   const preset = headlines ? HEADLINES : undefined;
-  const named = values.only === undefined ? preset : benchmarksIn(values.only);
+  const named = only === undefined || features ? preset : benchmarksIn(only);
   const needsContests = values.disk !== undefined || values.against.length > 0;
   const fits = (name: BenchmarkName): boolean =>
     !needsContests ||
@@ -136,10 +172,11 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
   const usual = BENCHMARK_NAMES.filter((name) => !WHEN_NAMED.includes(name) && fits(name));
   return {
     names: new Set(named ?? (values.peers ? usual.filter(hasPeers) : usual)),
+    features: features ? featureOptions(values) : undefined,
     headlines,
     peers: values.peers || headlines,
     kills: Math.ceil(positive("kills", values.kills)),
-    rounds: Math.ceil(positive("rounds", values.rounds)),
+    rounds: Math.ceil(positive("rounds", values.rounds ?? (features ? "1" : "3"))),
     slices: Math.ceil(positive("slices", values.slices)),
     directory: resolve(values.dir),
     disk: diskKind(values.disk),

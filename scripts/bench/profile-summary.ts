@@ -93,9 +93,9 @@ function sum(samples: readonly Sample[]): number {
   return samples.reduce((total, { timeUs }) => total + timeUs, 0);
 }
 
-function summarize(name: string, profile: CpuProfile): string {
+function summarize(name: string, profile: CpuProfile, skipped: number): string {
   const underLoad = slicesOf(profile)
-    .slice(STARTUP_SLICES)
+    .slice(skipped)
     .filter((slice) => sum(slice.filter((one) => !isIdle(one))) > BUSY_SHARE * sum(slice))
     .flat();
   const busy = underLoad.filter((one) => !isIdle(one));
@@ -116,7 +116,7 @@ function summarize(name: string, profile: CpuProfile): string {
 }
 
 /** Sums up the self time under load for every process that left a profile below `directory`. */
-export function summarizeProfiles(directory: string): string {
+export function summarizeProfiles(directory: string, skipped = STARTUP_SLICES): string {
   const processes = existsSync(directory) ? readdirSync(directory).toSorted() : [];
   return processes
     .flatMap((name) =>
@@ -124,7 +124,7 @@ export function summarizeProfiles(directory: string): string {
         .filter((file) => file.endsWith(".cpuprofile"))
         .map((file) => {
           const text = readFileSync(join(directory, name, file), "utf8");
-          return summarize(name, JSON.parse(text) as CpuProfile);
+          return summarize(name, JSON.parse(text) as CpuProfile, skipped);
         }),
     )
     .join("\n\n");

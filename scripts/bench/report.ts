@@ -11,18 +11,20 @@ export interface BenchReport {
   /** All figures that have a goal or a comparison. */
   readonly figures: readonly Figure[];
   readonly kills: readonly Kill[];
+  /** A line for each row that could not be measured. */
+  readonly gaps?: readonly string[];
 }
 
 /** All figures, in the order of `BENCHMARKS`. */
 export function allFigures(kills: readonly Kill[], others: readonly Figure[]): readonly Figure[] {
-  const place = ({ name }: Figure): number => BENCHMARK_NAMES.indexOf(name);
+  const place = ({ name }: Figure): number => BENCHMARK_NAMES.findIndex((one) => one === name);
   return [...(kills.length === 0 ? [] : failoverFigures(kills)), ...others].toSorted(
     (a, b) => place(a) - place(b),
   );
 }
 
 export function printReport(report: BenchReport): string {
-  const { machine, node, settings, figures, kills } = report;
+  const { machine, node, settings, figures, kills, gaps = [] } = report;
   const listed = Object.entries(settings).map(([name, value]) => `${name}=${value}`);
   return [
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGib} GiB, Linux ${machine.kernel}, ` +
@@ -32,5 +34,6 @@ export function printReport(report: BenchReport): string {
     listed.join(" "),
     ...(figures.length === 0 ? [] : ["", ...figureTable(figures)]),
     ...(kills.length === 0 ? [] : ["", failoverLine(kills)]),
+    ...(gaps.length === 0 ? [] : ["", ...gaps]),
   ].join("\n");
 }

@@ -1,18 +1,20 @@
-import { connect, type Log } from "balsa";
+import type { Client, Log } from "balsa";
 import { type JobLog, WORKERS } from "./job-log.ts";
 
-/** Uses `log` with the default options. The workers connect to `endpoints`. */
-export function balsaJobLog(endpoints: readonly string[], log: Log, value: Uint8Array): JobLog {
+const QUIET_RETRIES = { retryDelayMs: 0, onFailure: (): void => {} };
+
+/** Uses `log` with the default options. Each worker gets its client from `connect`. */
+export function balsaJobLog(connect: () => Promise<Client>, log: Log, value: Uint8Array): JobLog {
   const producer = log.producer();
   return {
     append: (keys) => producer.appendBatch(keys.map((key) => ({ key, value }))),
     work: async (handler, { places }) => {
-      const connecting = Array.from({ length: WORKERS }, () => connect({ endpoints }));
+      const connecting = Array.from({ length: WORKERS }, connect);
       const clients = await Promise.all(connecting);
       const stop = new AbortController();
       const working = clients.map(async (client) => {
         const queue = client.log(log.name).queue("bench");
-        const options = { concurrency: places, signal: stop.signal };
+        const options = { concurrency: places, signal: stop.signal, ...QUIET_RETRIES };
         await queue.work(({ offset }) => handler(offset), options);
         await client.close();
       });

@@ -6,27 +6,29 @@ const MANY_PLACES: WorkerOptions = { places: 64 };
 
 /**
  * Works off the jobs with the offsets from `from` up to `to`. Resolves when their outcomes are
- * stored.
- * @throws Error unless each job ran exactly once
+ * stored. Each job fails in all its attempts but the last.
+ * @throws Error unless each job ran exactly `attempts` times
  */
 async function workOff(
   log: JobLog,
   { from, to }: { readonly from: number; readonly to: number },
-  options: WorkerOptions,
+  attempts: number,
   handler: Handler,
 ): Promise<void> {
   const runs = new Uint8Array(to - from);
-  let left = runs.length;
+  let left = runs.length * attempts;
   const begun = deferred<void>();
   const stop = await log.work((offset) => {
-    runs[offset - from] = (runs[offset - from] ?? 0) + 1;
+    const attempt = (runs[offset - from] ?? 0) + 1;
+    runs[offset - from] = attempt;
     if (--left === 0) begun.resolve();
+    if (attempt < attempts) throw new Error("the job has failed");
     return handler(offset);
-  }, options);
+  }, MANY_PLACES);
   await begun.promise;
   await stop();
-  if (left === 0 && runs.every((count) => count === 1)) return;
-  throw new Error(`not every job from ${from} to ${to} ran exactly once`);
+  if (left === 0 && runs.every((count) => count === attempts)) return;
+  throw new Error(`not every job from ${from} to ${to} ran exactly ${attempts} times`);
 }
 
 /** Measures how fast empty handlers work off a backlog, from the first job to the last outcome. */
@@ -35,8 +37,16 @@ export async function emptyJobsPerSecond(
   offsets: { readonly from: number; readonly to: number },
 ): Promise<number> {
   let startMs: number | undefined;
-  await workOff(log, offsets, MANY_PLACES, () => void (startMs ??= performance.now()));
+  await workOff(log, offsets, 1, () => void (startMs ??= performance.now()));
   return (1000 * (offsets.to - offsets.from)) / (performance.now() - (startMs ?? 0));
+}
+
+/** Works off a backlog in which each job fails once. */
+export function retryEachJob(
+  log: JobLog,
+  offsets: { readonly from: number; readonly to: number },
+): Promise<void> {
+  return workOff(log, offsets, 2, () => {});
 }
 
 /**

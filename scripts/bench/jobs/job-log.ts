@@ -1,6 +1,6 @@
 export const WORKERS = 4;
 
-/** Runs a job. The offsets of a log begin at 0 in every system. */
+/** Runs a job, which comes again at once if it throws. Offsets begin at 0 in every system. */
 export type Handler = (offset: number) => Promise<void> | void;
 
 export interface WorkerOptions {

@@ -44,7 +44,11 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
       return () => processInBatches(client, records);
     },
     jobLog: async (keyIndex) =>
-      balsaJobLog(addresses, await client.logs.create("jobs", { keyIndex }), value),
+      balsaJobLog(
+        () => connect({ endpoints: addresses }),
+        await client.logs.create("jobs", { keyIndex }),
+        value,
+      ),
     keyedLog: () => keyedLog(client, addresses, value),
     numberedLog: () => numberedLog(client, connectTo),
   };

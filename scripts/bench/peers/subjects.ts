@@ -2,8 +2,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { freePorts } from "#dist/chaos/free-ports.js";
-import { ProcessCluster } from "#dist/chaos/process-cluster.js";
-import { type ConfigOptions, filesOf } from "#dist/chaos/process-config.js";
+import { ProcessCluster, type ProcessClusterOptions } from "#dist/chaos/process-cluster.js";
+import { filesOf } from "#dist/chaos/process-config.js";
 import { repositoryPath } from "../../support/repository-path.ts";
 import { exitOnSignals } from "../child.ts";
 import { linkToDisks } from "../emulated-disks.ts";
@@ -11,10 +11,10 @@ import { findSystems, type FoundSystem, type PeerNode, type PeerTarget } from ".
 
 type NodeFlags = (nodeId: string) => readonly string[];
 
-/** With `http`, the target has the addresses of Balsa's HTTP ports. */
-export type Access = Pick<ConfigOptions, "certificates" | "http">;
+/** With `http`, the target has the addresses of Balsa's HTTP ports. The default size is 3. */
+export type Access = Pick<ProcessClusterOptions, "certificates" | "http" | "size">;
 
-/** Three nodes of Balsa or of another system. */
+/** The nodes of Balsa or of another system. */
 export interface Running {
   readonly target: PeerTarget;
   readonly pids: readonly number[];
@@ -66,11 +66,13 @@ export async function nodesIn(directory: string): Promise<readonly PeerNode[]> {
 async function startPeer(
   system: FoundSystem,
   directory: string,
-  { certificates }: Access = {},
+  { certificates, size }: Access = {},
 ): Promise<Running> {
   const tlsOf = (name: string) =>
     certificates === undefined ? undefined : filesOf(certificates, name);
-  const nodes = (await nodesIn(directory)).map((node) => ({ ...node, tls: tlsOf(`n${node.id}`) }));
+  const nodes = (await nodesIn(directory))
+    .slice(0, size)
+    .map((node) => ({ ...node, tls: tlsOf(`n${node.id}`) }));
   const clearDisks = linkToDisks(directory);
   const start = (node: PeerNode): { readonly child: ChildProcess; ended: Promise<unknown> } => {
     mkdirSync(node.directory, { recursive: true, mode: 0o700 });
@@ -120,28 +122,44 @@ export interface Subject {
 export function installedSystems(): readonly Subject[] {
   const { found, missing } = findSystems(process.env);
   if (found.length === 0) throw new Error(["no other system was found", ...missing].join("\n"));
-  if (!existsSync(repositoryPath("scripts/bench/peers/clients/node_modules"))) {
-    throw new Error("their clients are missing: npm ci --prefix scripts/bench/peers/clients");
-  }
   for (const line of missing) console.error(line);
   exitOnSignals();
-  return found.map((system) => ({
+  return found.map(subjectOf);
+}
+
+/** @throws Error that says what to install */
+export function installedSystem(name: "NATS" | "etcd"): Subject {
+  const { found, missing } = findSystems(process.env);
+  const system = found.find(({ program }) => program.name === name);
+  if (system === undefined) throw new Error(missing.find((line) => line.startsWith(name)));
+  return subjectOf(system);
+}
+
+function subjectOf(system: FoundSystem): Subject {
+  if (!existsSync(repositoryPath("scripts/bench/peers/clients/node_modules"))) {
+    throw new Error("the clients are missing: npm ci --prefix scripts/bench/peers/clients");
+  }
+  return {
     name: system.name,
     start: (directory, _, access) => startPeer(system, directory, access),
-  }));
+  };
 }
 
 export const BALSA: Subject = { name: "Balsa", start: startBalsa };
 
-/** Returns the nodes of another built checkout. The client stays that of this checkout. */
-export async function balsaIn(checkout: string): Promise<Subject> {
+export async function clusterClassIn(checkout: string): Promise<typeof ProcessCluster> {
   const built = (await import(join(checkout, "dist/chaos/process-cluster.js"))) as {
     ProcessCluster: typeof ProcessCluster;
   };
+  return built.ProcessCluster;
+}
+
+/** Returns the nodes of another built checkout. The client stays that of this checkout. */
+export async function balsaIn(checkout: string): Promise<Subject> {
+  const Cluster = await clusterClassIn(checkout);
   return {
     name: basename(checkout),
-    start: (directory, nodeFlags, access) =>
-      startBalsa(directory, nodeFlags, access, built.ProcessCluster),
+    start: (directory, nodeFlags, access) => startBalsa(directory, nodeFlags, access, Cluster),
   };
 }
 

@@ -98,7 +98,7 @@ function natsConfig(node: PeerNode, nodes: readonly PeerNode[]): readonly string
   return [
     `server_name: n${node.id}`,
     `listen: "${node.client}"`,
-    `cluster { name: bench, listen: "${node.peer}", routes: [${routes}] }`,
+    nodes.length > 1 ? `cluster { name: bench, listen: "${node.peer}", routes: [${routes}] }` : "",
     `jetstream { store_dir: ${JSON.stringify(node.directory)}, sync_interval: always }`,
   ];
 }

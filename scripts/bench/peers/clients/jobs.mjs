@@ -8,15 +8,16 @@ const WORKERS = 4;
 
 /** Connects to the leader of a stream or a consumer. Nodes are named n1, n2 and n3. */
 function connectToLeader(addresses, { cluster }) {
-  const servers = addresses[Number(cluster.leader.slice(1)) - 1];
+  const servers =
+    addresses.length === 1 ? addresses : addresses[Number(cluster.leader.slice(1)) - 1];
   return connect({ servers, ignoreClusterUpdates: true });
 }
 
-/** A stream with three replicas, in which each key is a subject. */
+/** A stream with a replica on each node, in which each key is a subject. */
 export async function natsJobLog(addresses, value) {
   const { streams, consumers } = await jetstreamManager(await connect({ servers: addresses }));
-  const settings = { subjects: ["jobs.*"], num_replicas: 3, storage: "file", allow_atomic: true };
-  const stream = await streams.add({ name: STREAM, ...settings });
+  const settings = { subjects: ["jobs.*"], storage: "file", allow_atomic: true };
+  const stream = await streams.add({ name: STREAM, num_replicas: addresses.length, ...settings });
   const client = jetstream(await connectToLeader(addresses, stream));
   let appended = Promise.resolve();
   return {
@@ -45,17 +46,22 @@ export async function natsKeyedLog(addresses, value) {
   };
 }
 
-async function publish(client, keys, value) {
-  const subjects = keys.map((key) => `jobs.${key}`);
-  if (subjects.length === 1) return client.publish(subjects[0], value);
-  const batch = await client.startBatch(subjects[0], value);
-  for (const subject of subjects.slice(1, -1)) batch.add(subject, value);
-  return batch.commit(subjects.at(-1), value);
+function publish(client, keys, value) {
+  const messages = keys.map((key) => [`jobs.${key}`, value]);
+  return publishBatch(client, messages);
+}
+
+/** Each message is a pair of a subject and a value. */
+export async function publishBatch(client, messages) {
+  if (messages.length === 1) return client.publish(...messages[0]);
+  const batch = await client.startBatch(...messages[0]);
+  for (const message of messages.slice(1, -1)) batch.add(...message);
+  return batch.commit(...messages.at(-1));
 }
 
 /**
- * The workers share a durable pull consumer with three replicas. By default, 1000 of its messages
- * may wait for their acknowledgement, which is about the window of a queue in Balsa.
+ * The workers share a durable pull consumer with a replica on each node. By default, 1000 of its
+ * messages may wait for their acknowledgement.
  */
 async function work(addresses, consumers, handler, places) {
   const info = await consumers.add(STREAM, { durable_name: "bench", ack_policy: "explicit" });
@@ -63,8 +69,12 @@ async function work(addresses, consumers, handler, places) {
     const client = jetstream(await connectToLeader(addresses, info));
     const consumer = await client.consumers.get(STREAM, "bench");
     const callback = (message) => {
-      handler(message.seq - 1);
-      message.ack();
+      try {
+        handler(message.seq - 1);
+        message.ack();
+      } catch {
+        message.nak();
+      }
     };
     return consumer.consume({ max_messages: places, callback });
   };

@@ -32,6 +32,7 @@ const POWER_CUTS = "test/power-cuts/*.long.test.ts";
 const LONG = "test/**/*.long.test.ts";
 const PYTHON = "test/**/{python,*.python}.test.ts";
 const GO = "test/**/{go,*.go}.test.ts";
+const MEMORY = "test/memory/*.memory.ts";
 const SAMPLE_WRITER = "test/support/samples/write-sample.ts";
 
 /** What differs on macOS: locks, processes, open files. `npm run tool -- macos` imitates it. */
@@ -73,6 +74,9 @@ const FEW_COLLECTIONS = process.version.startsWith("v24.")
     ]
   : [];
 
+/** Some tests collect garbage, to see that an object is freed. */
+const FLAGS = [...ENGINE_FLAGS, "--expose-gc"];
+
 const MINUTE_MS = 60_000;
 
 /** Tests wait for conditions. The limits only end a hang, also on a machine ten times slower. */
@@ -89,7 +93,7 @@ const project = (name: string, include: readonly string[], options: ProjectConfi
   test: {
     name,
     include: [...include],
-    execArgv: [...ENGINE_FLAGS],
+    execArgv: [...FLAGS],
     setupFiles: ["test/setup.ts"],
     provide: { project: name },
     ...limits(30),
@@ -126,7 +130,7 @@ export default defineConfig({
       // The files share processes, so that the simulator is optimized only once in each.
       project("long:simulated", SIMULATED, {
         isolate: false,
-        execArgv: [...ENGINE_FLAGS, ...FEW_COLLECTIONS],
+        execArgv: [...FLAGS, ...FEW_COLLECTIONS],
       }),
       project("long:graded", [GRADED]),
       project("long:system", SYSTEM, { exclude: SIMULATED }),
@@ -143,6 +147,8 @@ export default defineConfig({
         ? [project("versions", VERSIONS, { isolate: false })]
         : []),
       ...(process.argv.includes("macos") ? [project("macos", MACOS)] : []),
+      // These need root, and only the second tier runs them.
+      ...(process.argv.includes("memory") ? [project("memory", [MEMORY])] : []),
       // This is a tool, which needs the helpers of the tests.
       ...(process.argv.includes("sample") ? [project("sample", [SAMPLE_WRITER])] : []),
     ],

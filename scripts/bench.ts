@@ -1,8 +1,10 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { exitOnSignals } from "./bench/child.ts";
 import { measureCommands } from "./bench/commands.ts";
 import { DISKS, rerunOnDisks } from "./bench/emulated-disks.ts";
 import { measureFailover } from "./bench/failover.ts";
+import { type FeatureOptions, measureFeatures } from "./bench/features/measure-features.ts";
 import { compareFigures } from "./bench/figure.ts";
 import { measureIdle } from "./bench/idle.ts";
 import { describeMachine } from "./bench/machine.ts";
@@ -68,12 +70,28 @@ async function measureAll(options: BenchOptions): Promise<BenchReport> {
   };
 }
 
+async function measureRows(options: BenchOptions, features: FeatureOptions): Promise<BenchReport> {
+  const { directory, rounds, profile } = options;
+  const { seed, scale, checkout } = features;
+  const machine = describeMachine(directory);
+  console.error(`--seed ${seed}`);
+  exitOnSignals();
+
+  const nodeFlags = (name: string) => profileFlags(profile, name);
+  const results = await measureFeatures({ ...features, directory, rounds, nodeFlags });
+  if (results.gaps.length > 0) process.exitCode = 1;
+  const settings = { seed, scale, rounds, checkout };
+  return { machine, node: process.version, settings, kills: [], ...results };
+}
+
 async function bench(options: BenchOptions): Promise<void> {
-  const { out, json, compare, profile } = options;
+  const { out, json, compare, profile, features } = options;
   // The file is read first, so that a wrong name is refused before minutes have passed.
   const old = compare === undefined ? undefined : readReport(compare);
   const report = await withRunFolder(options.directory, (directory) =>
-    measureAll({ ...options, directory }),
+    features === undefined
+      ? measureAll({ ...options, directory })
+      : measureRows({ ...options, directory }, features),
   );
   const text = JSON.stringify(report, null, 2);
   if (out !== undefined) writeFileSync(out, `${text}\n`);
@@ -85,7 +103,8 @@ async function bench(options: BenchOptions): Promise<void> {
     print(["", `${compare}: ${old.machine.cpu}, Node ${old.node}`, ...lines].join("\n"));
     if (regressions > 0) process.exitCode = 1;
   }
-  if (profile !== undefined) console.error(summarizeProfiles(profile));
+  // The work of a feature begins at once, so no slice is skipped.
+  if (profile !== undefined) console.error(summarizeProfiles(profile, features && 0));
 }
 
 function readReport(path: string): BenchReport {

@@ -54,6 +54,7 @@ export async function buildForBrowser(entryPoints, folder) {
     alias: {
       "node:crypto": join(source, "sandbox/node/crypto.ts"),
       "node:events": join(source, "sandbox/node/events.ts"),
+      "node:module": join(source, "sandbox/node/module.ts"),
       "node:timers": join(source, "sandbox/node/globals.ts"),
       "node:zlib": join(source, "sandbox/node/zlib.ts"),
     },

@@ -42,7 +42,7 @@ const TOOLS = {
   soak: {
     summary: "runs long loops of clients, and fails if the heap grows",
     project: "scripts",
-    run: ["dist/scripts/soak.js"],
+    run: ["--expose-gc", "dist/scripts/soak.js"],
   },
   "soak-cluster": {
     summary: "kills real nodes under load for an hour, and fails if they use ever more",
@@ -88,6 +88,10 @@ const TOOLS = {
   },
   python: { summary: "tests the examples that need python3", run: [...VITEST, "python"] },
   go: { summary: "tests the example that needs go and protoc", run: [...VITEST, "go"] },
+  memory: {
+    summary: "tries the manual's table of memory on nodes in cgroups, as root on Linux",
+    run: [...VITEST, "memory"],
+  },
   macos: {
     summary: "runs the tests of locks and processes on an imitation of macOS",
     run: [...VITEST, "macos"],

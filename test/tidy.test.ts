@@ -157,7 +157,10 @@ describe("sizes", () => {
 describe("words", () => {
   it("do not occur if they are banned", () => {
     const shipped = ["bin", "deploy", ".github"].flatMap((folder) => readTree(ROOT, folder));
-    expectNone(bannedWords([...everything, ...shipped]));
+    const programs = [...readTree(ROOT, "src"), ...readTree(ROOT, "test")].filter(({ path }) =>
+      /\.([cm]js|tsx)$/.test(path),
+    );
+    expectNone(bannedWords([...everything, ...shipped, ...programs]));
   });
 
   it.each(["npx balsa view", "`npx -y balsa@latest`", "pnpm dlx balsa", "npm install -g balsa"])(
@@ -179,6 +182,10 @@ describe("words", () => {
     ["the word for this is maintenance", "// The upkeep runs later."],
     ["a segment is sealed; a payload is encrypted", "cipher.sealName(name);"],
     ["the word for this is corrupt", "const damagedEntries = [];"],
+    [
+      "a flag of V8 that changes in a running process can lose data; give it at the start",
+      'v8.setFlagsFromString("--no-opt");',
+    ],
     ["white space at the end of the line", "const a = 1; "],
   ])("are caught: %s", (sentence, line) => {
     expectOne(bannedWords([file("a.ts", "", line)]), `a.ts:2 ${sentence}`);

@@ -327,8 +327,8 @@ groups:
             of the log {{ or $labels.topic $labels.log "default" }} had committed them
           fix: >-
             Raise the retention; `balsa group seek NAME --to start
-            --log={{ or $labels.topic $labels.log "default" }}{{ if $labels.topic }} --kafka{{ end }}`
-            accepts the loss
+            --log={{ or $labels.topic $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}{{ if $labels.topic }}
+            --kafka{{ end }}` accepts the loss
 
       - alert: BalsaGroupWithoutMember
         expr: max by (job, cluster, namespace, log, id, group, topic) (balsa_group_unattended) == 1
@@ -341,6 +341,17 @@ groups:
           fix: >-
             Start its consumer, or delete the group with its position if nobody needs it;
             `balsa group list --log={{ or $labels.topic $labels.log "default" }}` shows its lag
+
+      - alert: BalsaGroupStalled
+        expr: max by (job, cluster, namespace, log, id, group, topic) (balsa_group_stalled_seconds) >= 600
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The {{ if $labels.topic }}Kafka {{ end }}group {{ or $labels.group $labels.id }}
+            of the log {{ or $labels.topic $labels.log "default" }} stands still while records wait
+          fix: >-
+            Its consumer may hang in a record, or fail there each time;
+            `balsa group list --log={{ or $labels.topic $labels.log "default" }}` shows its position
 
       - alert: BalsaKafkaPositionsNearlyFull
         expr: max by (job, cluster, namespace) (balsa_kafka_positions_used_ratio) >= 0.9
@@ -362,7 +373,8 @@ groups:
             deals no jobs, because its source has lost records or was deleted ({{ $labels.reason }})
           fix: &queueFix >-
             `balsa check` says what to do, and
-            `balsa queue describe NAME --log={{ or $labels.log "default" }}` shows the jobs
+            `balsa queue describe NAME
+            --log={{ or $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}` shows the jobs
 
       - alert: BalsaQueueParkedJobs
         expr: >-
@@ -375,7 +387,8 @@ groups:
             The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
             has {{ $value }} parked job(s)
           fix: >-
-            `balsa queue describe NAME --log={{ or $labels.log "default" }}` shows their errors,
+            `balsa queue describe NAME
+            --log={{ or $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}` shows their errors,
             and the commands that run them again or give them up
 
       - alert: BalsaQueueBlocked
@@ -386,6 +399,15 @@ groups:
           summary: >-
             The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
             has a full window, so later jobs wait although workers are idle
+          fix: *queueFix
+
+      - alert: BalsaQueueStalled
+        expr: max by (job, cluster, namespace, log, id, queue) (balsa_queue_stalled_seconds) >= 600
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
+            lets jobs wait behind jobs that do not end
           fix: *queueFix
 
       - alert: BalsaQueueOverBudget
@@ -418,7 +440,8 @@ groups:
             The queue {{ or $labels.queue $labels.id }} of the log {{ or $labels.log "default" }}
             is still paused
           fix: >-
-            `balsa queue resume NAME --log={{ or $labels.log "default" }}` lets its jobs start again
+            `balsa queue resume NAME
+            --log={{ or $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}` lets its jobs start again
 
       - alert: BalsaQueueWithoutWorker
         expr: >-

@@ -12,6 +12,7 @@ import { LOG_LIFE_BUGS } from "./bugs/log-life.ts";
 import { LOG_BUGS } from "./bugs/logs.ts";
 import { MEMBER_BUGS } from "./bugs/members.ts";
 import { NAME_BUGS } from "./bugs/names.ts";
+import { ONE_LOG_BUGS } from "./bugs/one-log.ts";
 import { PAST_BUGS } from "./bugs/past.ts";
 import { QUEUE_BUGS } from "./bugs/queues.ts";
 import { BACKUP_BUGS } from "./bugs/backups.ts";
@@ -42,6 +43,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...KAFKA_BUGS,
   ...HTTP_BUGS,
   ...LASTING_BUGS,
+  ...ONE_LOG_BUGS,
 ];
 
 /** The bug with this name or id. */

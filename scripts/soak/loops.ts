@@ -45,7 +45,8 @@ async function follow(rig: Rig): Promise<Round> {
     await eventStream(rig, node, new Metronome(EVENT_HEARTBEAT_MS)),
   ].map((reader) => reader[Symbol.asyncIterator]());
   let printed = (): void => {};
-  const printing = printGroup(client, "soak", { write: async () => printed() }, { signal });
+  const output = { maxBytes: 0, write: async () => printed() };
+  const printing = printGroup(client, "soak", output, { signal });
   rig.keep({ close: () => printing });
   return (round) =>
     Promise.all([

@@ -1,6 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { getHeapSpaceStatistics, setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
+import { getHeapSpaceStatistics } from "node:v8";
 import { Rig } from "./rig.ts";
 
 /** One pass through a loop; `round` counts from 0. */
@@ -40,12 +39,12 @@ export async function soak(loop: Loop, rounds: number): Promise<Verdict> {
 
 /** Returns the size of the live heap without compiled code, whose size varies. */
 async function liveBytes(): Promise<number> {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
+  const { gc } = globalThis;
+  if (gc === undefined) throw new Error("the soak needs `node --expose-gc`");
   // Finalizers run between two collections, and release more.
   for (let i = 0; i < 3; i++) {
     await nextTurn();
-    collect();
+    gc();
   }
   return getHeapSpaceStatistics()
     .filter((space) => !space.space_name.startsWith("code"))

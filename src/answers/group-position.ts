@@ -30,6 +30,7 @@ export function positionOf({ activity, next, source }: WireName, range: ReadRang
     ...(lost > 0 && { lost }),
     ...(ofLeader && { members: ofLeader.members, unattended: ofLeader.unattended }),
     ...(ofLeader?.lagMs !== undefined && { lagMs: ofLeader.lagMs }),
+    ...(ofLeader?.stalledMs !== undefined && { stalledMs: ofLeader.stalledMs }),
   };
   if (!source) return position;
   const { name = null, stopped, unconfirmed } = source;

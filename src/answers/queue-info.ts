@@ -69,6 +69,11 @@ export interface QueueInfo {
    * waiting job is known to be ready.
    */
   readonly oldestDueTimestamp?: number;
+  /**
+   * How long a due job has waited behind running jobs, none of which has ended meanwhile. Undefined
+   * below ten seconds. A new leader counts from zero.
+   */
+  readonly stalledMs?: number;
   /** How many jobs retention or a trim has deleted, whose loss nobody has accepted yet. */
   readonly trimmed: number;
   /** Undefined unless the queue is stopped. */
@@ -167,6 +172,7 @@ export function queueInfoOf(queue: WireQueue, answer: QueuesResponse): QueueInfo
     parked,
     delayed,
     ...(oldestDueTimestamp !== undefined && { oldestDueTimestamp }),
+    ...(queue.stalledMs !== undefined && { stalledMs: queue.stalledMs }),
     trimmed,
     ...(stopped !== undefined && { stopped }),
     totals: { ...NO_TOTALS, ...queue.totals },

@@ -10,12 +10,13 @@ import type {
 } from "../common/scene/scene.ts";
 import type { Channel } from "../wire/call-network.ts";
 import type { LogRecord } from "../wire/messages/log-messages.ts";
-import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
+import { iterateFrames, recordsFrom } from "../wire/records/frame-records.ts";
+import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import { keyBytes, rowOf, TextFinder, wholeRecordOf } from "./record-text.ts";
 
 /** The number of rows on one page of a table. */
 export const PAGE_ROWS = 50;
-/** A page has fewer rows if their values have more bytes than this. */
+/** A page has fewer rows if their values and headers take more bytes than this. */
 const PAGE_BYTES = 8 << 20;
 const PAGE_READ_BYTES = 64 << 10;
 const SEARCH_READ_BYTES = 2 << 20;
@@ -141,7 +142,10 @@ function keyFilter(key: Buffer, finder: TextFinder | undefined): Filter {
 }
 
 function isFull(records: readonly LogRecord[]): boolean {
-  const bytes = records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0);
+  const bytes = records.reduce(
+    (sum, one) => sum + (one.value?.length ?? 0) + headerMemoryOf(one),
+    0,
+  );
   return records.length >= PAGE_ROWS || bytes >= PAGE_BYTES;
 }
 
@@ -157,12 +161,14 @@ async function scan(
   const { channel, signal } = asked;
   const stepTimeout = filter && asked.stepTimeout();
   const maxBytes = filter === undefined ? PAGE_READ_BYTES : SEARCH_READ_BYTES;
+  // One more record than a page has tells where the next page begins.
+  const maxRecords = filter === undefined ? PAGE_ROWS + 1 : undefined;
 
   const records: LogRecord[] = [];
   let next = from;
   for (let bytes = 0; next < end && bytes < SEARCH_STEP_BYTES; ) {
     const request = { fromOffset: next, maxBytes, rawFrames: true, consistency } as const;
-    const { frames, nextOffset } = await channel.unary("Read", request, signal);
+    const { frames, nextOffset } = await channel.unary("Read", { ...request, maxRecords }, signal);
     for (const record of recordsIn(frames, next, end, filter)) {
       if (isFull(records)) return { from, nextOffset: record.offset, records };
       records.push(record);
@@ -184,10 +190,9 @@ function* recordsIn(
 ): Generator<LogRecord> {
   for (const frame of iterateFrames(frames)) {
     if (filter?.mayBeIn(frame.bytes) === false) continue;
-    for (const record of frameRecords(frame)) {
-      if (record.offset >= from && record.offset < end && filter?.matches(record) !== false) {
-        yield record;
-      }
+    for (const record of recordsFrom(frame, from)) {
+      if (record.offset >= end) return;
+      if (filter?.matches(record) !== false) yield record;
     }
   }
 }

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, Log } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { withLogFlag } from "../common/log-hints.ts";
-import { isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
+import { cipherOf, isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { Scope } from "../common/scope.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import { exactName } from "../common/partition-name.ts";
@@ -68,21 +68,32 @@ export async function logsToCopy(
   }
 
   const all: LogToCopy[] = [];
-  for (const { id, name } of logs) {
-    const logRef = { id, name };
-    const handle = isDefaultLog(logRef) ? client : client.log(exactName(name), { id });
+  for (const listed of logs) {
+    const logRef = { id: listed.id, name: listed.name, ...cipherOf(listed) };
+    const handle = handleOf(client, logRef);
     // A local call resolves the name without the default log. The copy reports any failure.
     if (isStopped) await handle.admin.status().catch(() => undefined);
 
-    const sources = async () => {
-      const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
-      return findSources(access, logRef, firstIndex);
-    };
+    const sources = () => rolledSources(access, logRef, handle);
     const refersTo = logs.length === 1 ? [] : await referencesOf(handle, logs);
     all.push({ logRef, refersTo, sources });
   }
 
   return { logs: all, clusterTime };
+}
+
+function handleOf(client: Client, { id, name }: LogRef): Log {
+  return isDefaultLog({ id }) ? client : client.log(exactName(name), { id });
+}
+
+/** Ends the active segment of a log, and returns the nodes that have sealed it. */
+export async function rolledSources(
+  access: BackupAccess,
+  logRef: LogRef,
+  handle: Log = handleOf(access.client, logRef),
+): Promise<BackupSources> {
+  const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
+  return findSources(access, logRef, firstIndex);
 }
 
 /** Whether corruption has stopped the default log. It uses a call that waits out an election. */

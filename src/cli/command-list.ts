@@ -112,6 +112,10 @@ export const BALSA: CommandGroup = {
           summary: "Create a log",
           load: async () => (await log()).create,
         },
+        copy: {
+          summary: "Copy a log with its offsets, times, groups and queues",
+          load: async () => (await import("./commands/log-copy.ts")).copy,
+        },
         extend: {
           summary: "Add partitions to a log",
           load: async () => (await log()).extend,
@@ -406,7 +410,7 @@ export const BALSA: CommandGroup = {
       details:
         "A backup folder is an ordinary directory, best on another machine or a mounted disk.\n" +
         "It stores each segment once, for all backups that need it. `balsa restore` makes a new\n" +
-        "cluster of a backup.",
+        "cluster of a backup, or brings one log back.",
       commands: {
         create: {
           summary: "Copy the log from a running follower, except for what was copied before",
@@ -428,7 +432,7 @@ export const BALSA: CommandGroup = {
       },
     },
     restore: {
-      summary: "Make the data directories of a new cluster from a backup",
+      summary: "Make a new cluster from a backup, or bring one log back",
       load: async () => (await import("./commands/restore.ts")).restore,
     },
     wait: {

@@ -10,11 +10,11 @@ const compileCache = nodeModule as {
 };
 
 /** Lets Node keep the compiled code of the modules that this process loads from now on. */
-export function useCompileCache(name: string): void {
+export function useCompileCache(): void {
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
   if (!compileCache.enableCompileCache || NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE) return;
   const folder = cacheFolderIn(packagePath("node_modules"));
-  if (folder !== undefined) compileCache.enableCompileCache(join(folder, name));
+  if (folder !== undefined) compileCache.enableCompileCache(folder);
 }
 
 /** Writes the cache now. Node writes it at the exit, which a killed process never reaches. */

@@ -2,11 +2,15 @@
 // U+2028 and U+2029, which JSON does not escape.
 import type { Readable } from "node:stream";
 
+/** A longer line is passed on in pieces, because the input may have no line end at all. */
+export const MAX_LINE_LENGTH = 16 << 20;
+
 /** Returns the lines that `text` completes, and the unfinished line after them. */
 function split(unfinished: string, text: string): { lines: string[]; rest: string } {
   const [first = "", ...others] = text.split("\n");
   const lines = [unfinished + first, ...others];
-  const rest = lines.pop() ?? "";
+  const isTooLong = (lines.at(-1) ?? "").length > MAX_LINE_LENGTH;
+  const rest = isTooLong ? "" : (lines.pop() ?? "");
   return { lines: lines.map((line) => (line.endsWith("\r") ? line.slice(0, -1) : line)), rest };
 }
 

@@ -1,8 +1,6 @@
 import { invalid, LogError } from "../common/errors.ts";
 import { idIfNamed } from "../common/log-id.ts";
-import type { LogSettings } from "../common/log-settings.ts";
 import { type Admin, createAdmin } from "./admin/admin.ts";
-import { localSettings } from "./admin/settings.ts";
 import { CHANGE_CALL, checkProducerOptions } from "./producer/append-arguments.ts";
 import { PRODUCER_OPTIONS, type ProducerOptions } from "./producer/append-buffer.ts";
 import {
@@ -116,11 +114,6 @@ export class LogHandle implements Log {
     this.admin = createAdmin(context);
   }
 
-  /** Lets a command read the settings without a leader. They may lack the newest change. */
-  static localSettings(log: Log, options: CallOptions): Promise<LogSettings> {
-    return #context in log ? localSettings(log.#context, options) : log.admin.settings(options);
-  }
-
   get name(): string {
     return this.#context.binding.name;
   }
@@ -165,7 +158,7 @@ export class LogHandle implements Log {
     const options = withPlainPositions(given ?? {});
     this.#check("tail()", options, TAIL_OPTIONS);
     refuseMissingKey(options);
-    return new TailIterator<V>(this.#context, options);
+    return new TailIterator<V>(this.#context, options, this.#reader.callsFor(options.consistency));
   }
 
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V> {

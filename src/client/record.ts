@@ -1,17 +1,25 @@
 import { withReason } from "../common/error-reasons.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import type { Frame, ProducerStamp } from "../common/frame.ts";
-import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../common/limits.ts";
+import {
+  MAX_BATCH_BYTES,
+  MAX_BATCH_RECORDS,
+  MAX_RECORD_BYTES,
+  MAX_RECORD_HEADERS,
+} from "../common/limits.ts";
 import { classOf, isBytes, isDate, isPromise, messageOf } from "../common/realms.ts";
+import { asBuffer } from "../wire/codecs/short-text.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { frameBatch } from "../wire/records/frame-records.ts";
-import { exactHeaders, readHeaders } from "../wire/records/header-map.ts";
+import { tooManyHeaders } from "../wire/records/header-limit.ts";
+import { exactHeaders, mapHeaders } from "../wire/records/header-map.ts";
 import { fieldsText, lostFields } from "../input/place-fields.ts";
 import {
   type BatchRecord,
   encodeRecordBatch,
   hasLoneSurrogate,
-  type RecordHeader,
+  type NewHeader,
+  type NewRecord,
   recordSize,
   withRunAt,
 } from "../wire/records/record-batch.ts";
@@ -65,7 +73,7 @@ export interface AppendInput<V = string | Uint8Array> {
 /** A record to append, or only its value if that is a string or bytes. */
 export type Appendable<V = string | Uint8Array> = AppendInput<V> | (V & (string | Uint8Array));
 
-const NO_WIRE_HEADERS: readonly RecordHeader[] = [];
+const NO_WIRE_HEADERS: readonly NewHeader[] = [];
 
 /**
  * Encodes records as a batch. Only the bytes are kept, because many record objects that wait for
@@ -88,7 +96,7 @@ export function encodeInputs<V>(
 
   // A program's codec may write every value into the same buffer.
   const copies = inputs.length > 1 && codec !== (plainValues as unknown);
-  const records: BatchRecord[] = [];
+  const records: NewRecord[] = [];
   try {
     for (const input of inputs) {
       const record = withRunAt(toBatchRecord(input, codec), runAtMs);
@@ -103,16 +111,17 @@ export function encodeInputs<V>(
     throw new LogError("INVALID_ARGUMENT", `${where}: ${message}`, { hint, cause });
   }
 
-  records.forEach(checkRecord);
-  const payload = encodeRecordBatch(records);
+  const payload = encodeRecordBatch(records, records.map(checkedSize));
   if (payload.length > MAX_BATCH_BYTES) throw batchTooLarge(payload.length);
   return payload;
 }
 
-function checkRecord(record: BatchRecord, position: number): void {
+function checkedSize(record: NewRecord, position: number): number {
   const size = recordSize(record);
-  if (size <= MAX_RECORD_BYTES) return;
+  if (size <= MAX_RECORD_BYTES && record.headers.length <= MAX_RECORD_HEADERS) return size;
+
   const which = position === 0 ? "the record" : `record ${position + 1} of the batch`;
+  if (size <= MAX_RECORD_BYTES) throw tooManyHeaders(which);
   throw new LogError(
     "RECORD_TOO_LARGE",
     `${which} has ${size} bytes with key and headers; the limit is ${MAX_RECORD_BYTES}`,
@@ -129,7 +138,7 @@ function batchTooLarge(bytes: number): LogError {
 const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";
 
 /** Encodes one record. @throws LogError INVALID_ARGUMENT if it cannot be stored as given */
-export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): BatchRecord {
+export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): NewRecord {
   if (typeof input === "string" || isBytes(input)) {
     return { key: undefined, value: encode(input as V, codec), headers: NO_WIRE_HEADERS };
   }
@@ -237,27 +246,37 @@ function wellFormed(string: string, what: string): string {
   );
 }
 
-function wireHeaders(headers: unknown): readonly RecordHeader[] {
+const HEADERS_HINT = 'headers are an object or a Map: { source: "shop" }';
+
+function wireHeaders(headers: unknown): readonly NewHeader[] {
   if (headers === undefined || headers === null) return NO_WIRE_HEADERS;
 
-  const hint = 'headers are an object or a Map: { source: "shop" }';
   if (
     typeof headers !== "object" ||
     !(Symbol.iterator in headers || classOf(headers) === "Object")
   ) {
-    throw invalid(`the headers are ${kindOf(headers)}`, hint);
+    throw invalid(`the headers are ${kindOf(headers)}`, HEADERS_HINT);
   }
 
-  const encoded = (pair: unknown): RecordHeader => {
-    const [name, value] = Array.isArray(pair) ? (pair as unknown[]) : [];
-    if (typeof name !== "string") throw invalid("the name of a header is not a string", hint);
-    return {
-      name: wellFormed(name, "the name of a header"),
-      value: bytesOf(value, `the header "${name}"`),
-    };
-  };
-  if (!(Symbol.iterator in headers)) return Object.entries(headers).map(encoded);
-  return exactHeaders(headers, encoded) ?? [...(headers as Iterable<unknown>)].map(encoded);
+  if (!(Symbol.iterator in headers)) {
+    // `Object.entries` would take four times as long.
+    return Object.keys(headers).map((name) => wireHeader(name, Reflect.get(headers, name)));
+  }
+  return (
+    exactHeaders(headers, headerOfPair) ?? [...(headers as Iterable<unknown>)].map(headerOfPair)
+  );
+}
+
+function headerOfPair(pair: unknown): NewHeader {
+  const [name, value] = Array.isArray(pair) ? (pair as unknown[]) : [];
+  if (typeof name !== "string") throw invalid("the name of a header is not a string", HEADERS_HINT);
+  return wireHeader(name, value);
+}
+
+function wireHeader(name: string, value: unknown): NewHeader {
+  wellFormed(name, "the name of a header");
+  if (typeof value === "string" && !hasLoneSurrogate(value)) return { name, value };
+  return { name, value: bytesOf(value, `the header "${name}"`) };
 }
 
 /**
@@ -272,12 +291,12 @@ export function addRecords<V>(
   codec: Codec<V>,
 ): void {
   const { header } = frame;
-  const batch = frameBatch(frame);
+  const batch = frameBatch(frame, mapHeaders);
   const skip = Math.max(0, from - header.baseOffset);
   const end = Math.min(batch.length, to - header.baseOffset);
 
   for (let i = skip; i < end; i++) {
-    const { key, value, headers, createTime } = batch[i] as BatchRecord;
+    const { key, value, headers, createTime } = batch[i] as BatchRecord<LogRecord["headers"]>;
     const { producer } = header;
     const record = {
       offset: header.baseOffset + i,
@@ -286,7 +305,7 @@ export function addRecords<V>(
       timestamp: header.timestamp,
       key: key === undefined ? null : readKey(key),
       value: value === undefined ? null : decode(value, codec, header.baseOffset + i),
-      headers: readHeaders(headers),
+      headers,
       producer: producer === undefined ? undefined : advance(producer, i),
     };
     records.push(createTime === undefined ? record : Object.assign(record, { createTime }));
@@ -306,13 +325,9 @@ function advance(producer: ProducerStamp, by: number): ProducerStamp {
 
 /** Returns a key as a string if it is valid UTF-8, and otherwise as bytes. */
 export function readKey(key: Uint8Array): string | Uint8Array {
-  const text = utf8(key);
+  const text = asBuffer(key).toString();
   // Invalid bytes become U+FFFD, which is also a valid character.
   return text.includes("\uFFFD") && Buffer.compare(Buffer.from(text), key) !== 0 ? key : text;
-}
-
-function utf8(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString();
 }
 
 /** Converts values to bytes and back. If `decode` throws, the reader receives an error. */

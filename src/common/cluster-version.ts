@@ -32,11 +32,14 @@
  * - 11: `control: reencrypt`.
  * - 12: the checkpoint in a remote object lists at most one earlier object.
  * - 13: the settings `segment.records` and `compaction.window.ms`.
+ * - 14: logs that begin with the files of another log.
+ * - 14: files that are compressed with lz4.
+ * - 14: `control: consumerLogs` lists the logs with queues, without `retention.keep.unprocessed`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 13;
+export const CLUSTER_VERSION = 14;
 
 /**
  * The oldest version at which a log accepts appends. A leader first raises an older log to it, and
@@ -47,11 +50,14 @@ export const OLDEST_RUNNING_VERSION = 13;
 /** The version of clusters and programs that do not report one. */
 export const FIRST_CLUSTER_VERSION = 1;
 
-/** The versions that the readers and writers of old data must tell apart. */
+/** The versions that gates, and the readers and writers of old data, must tell apart. */
 export const SINCE_VERSION = {
   members: 3,
   logs: 7,
   largeQueues: 9,
   partitions: 9,
   shortObjectLists: 12,
+  copiedLogs: 14,
+  queueLogs: 14,
+  lz4: 14,
 } as const;

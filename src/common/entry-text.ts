@@ -25,6 +25,17 @@ export function controlText(payload: Uint8Array): string | undefined {
   return end === undefined ? subject : `${subject}: stopped at offset ${Number(end)}`;
 }
 
+/** Returns the errors of failed jobs that a control entry stores. They may quote users' data. */
+export function jobErrorsIn(payload: Uint8Array): readonly { job: number; error: string }[] {
+  return listOf(fieldsOf(payload)["release"])
+    .map(objectOf)
+    .filter(({ error }) => error !== undefined)
+    .map(({ error, offset }) => ({
+      job: Number(offset),
+      error: typeof error === "string" ? error : "(encrypted)",
+    }));
+}
+
 /** Names the job whose results a data entry holds. Returns undefined for other producers. */
 export function resultsText({ epoch, id, sequence }: ProducerStamp): string | undefined {
   if (id <= QUEUE_ID_BASE) return undefined;

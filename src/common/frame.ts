@@ -1,6 +1,5 @@
 import type { LogIndex, Offset, Term } from "./brand.ts";
 import { crc32At, crc32Short } from "./crc32.ts";
-import { keepHiddenClass } from "./hidden-classes.ts";
 import {
   ENCRYPTION_BYTES,
   KEY_ID_BYTES,
@@ -477,5 +476,3 @@ export class FrameBlock {
     return count === 0 ? this : new FrameBlock(this.bytes.subarray(this.start(count)));
   }
 }
-
-keepHiddenClass(new FrameBlock(new Uint8Array(0)));

@@ -2,8 +2,14 @@
 import { MAX_JOB_ERROR_BYTES } from "./limits.ts";
 
 const GAP = " ... ";
+/** Such a text has one byte for each character. That spares the encoder, whose calls are slow. */
+const ASCII = /^[ -~]*$/;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
+
+export function utf8Length(text: string): number {
+  return ASCII.test(text) ? text.length : encoder.encode(text).length;
+}
 
 /** Whether this is a line of a stack trace of JavaScript, Java, .NET, Python or Ruby. */
 export function isStackFrame(line: string): boolean {
@@ -12,6 +18,7 @@ export function isStackFrame(line: string): boolean {
 
 /** Joins the lines of a text into one line, and leaves out the lines of any stack trace. */
 export function oneLine(text: string): string {
+  if (!/[\r\n]/.test(text)) return text.trim();
   return text
     .split(/[\r\n]+/)
     .filter((line, at) => at === 0 || !isStackFrame(line))
@@ -25,6 +32,8 @@ export function oneLine(text: string): string {
  * has its cause there.
  */
 export function shortened(text: string, maxBytes: number = MAX_JOB_ERROR_BYTES): string {
+  if (text.length <= maxBytes && ASCII.test(text)) return text;
+
   // Encoding to UTF-8 and decoding again also replaces lone surrogates, which Protobuf strings must
   // not have.
   const bytes = encoder.encode(text);
@@ -48,7 +57,7 @@ export function joinedWithin(
   separator: string,
   maxBytes: number = MAX_JOB_ERROR_BYTES,
 ): string {
-  const sizes = messages.map((text) => encoder.encode(text).length).toSorted((a, b) => a - b);
+  const sizes = messages.map(utf8Length).toSorted((a, b) => a - b);
   let room = maxBytes - separator.length * (messages.length - 1);
   let share = room;
   for (const [at, size] of sizes.entries()) {

@@ -4,6 +4,8 @@
  * The size of one record: key, value and headers. Store larger data elsewhere and append its name.
  */
 export const MAX_RECORD_BYTES = 1 << 20;
+/** The headers of a new record. Each becomes objects of about 200 bytes, however short it is. */
+export const MAX_RECORD_HEADERS = 1024;
 /** The size of one batch, and of any other payload that a leader writes. */
 export const MAX_BATCH_BYTES = 4 << 20;
 /**
@@ -21,6 +23,11 @@ export const MAX_PAYLOAD_BYTES = MAX_BATCH_BYTES + ENCRYPTION_BYTES;
 export const MAX_STORED_CONTROL_BYTES = 60 << 20;
 /** The number of records in one batch. It bounds the work of one atomic append. */
 export const MAX_BATCH_RECORDS = 1 << 16;
+/**
+ * The elements of all lists in one gRPC message to a node. The longest list of a correct caller has
+ * a checksum for each record of a batch.
+ */
+export const MAX_MESSAGE_ELEMENTS = MAX_BATCH_RECORDS;
 /** The frame bytes in one AppendEntries message. A single larger frame is sent alone. */
 export const MAX_APPEND_ENTRIES_BYTES = 1 << 20;
 /** The largest gRPC message of a client. It holds the largest batch with its envelope. */
@@ -170,7 +177,7 @@ export const COMPACTION_STRATEGIES = ["key", "merge", "time-window", "tiered"] a
 export type CompactionStrategy = (typeof COMPACTION_STRATEGIES)[number];
 
 /** The ways in which a node can compress its old files. */
-export const COMPRESSION_TYPES = ["none", "deflate"] as const;
+export const COMPRESSION_TYPES = ["none", "deflate", "lz4"] as const;
 export type CompressionType = (typeof COMPRESSION_TYPES)[number];
 
 /**

@@ -63,3 +63,18 @@ export function noOwnSettings(partition: string): LogError {
     hint: `change those of the log ${topic}, which all its partitions follow`,
   });
 }
+
+export function unknownGroup(name: string, isKafka: boolean): LogError {
+  const what = isKafka ? "the cluster knows no Kafka group" : "the log knows no group";
+  return new LogError("INVALID_ARGUMENT", `${what} ${JSON.stringify(name)}`, {
+    hint:
+      `\`balsa group list\` shows the groups${isKafka ? "" : ", and Kafka's need --kafka"}; ` +
+      "to create one, give --create or create: true, in a release after 0.11.0",
+  });
+}
+
+export function otherSource(group: string): LogError {
+  return new LogError("INVALID_ARGUMENT", `the group ${group} has another source`, {
+    hint: "`balsa group list` shows it: give that source, or choose another name for the group",
+  });
+}

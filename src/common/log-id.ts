@@ -14,10 +14,20 @@ export type LogId = string;
 export interface LogRef {
   readonly id: LogId;
   readonly name: string;
+  /**
+   * Set for a log that began with the encrypted files of another one. Its cipher keys are derived
+   * from this id, and not from its own.
+   */
+  readonly cipherId?: LogId | undefined;
 }
 
 /** A log other than the default log. */
 export type NamedLog = LogRef;
+
+/** Returns the field `cipherId` if the log has it, so that other logs keep their stored form. */
+export function cipherOf({ cipherId }: Pick<LogRef, "cipherId">): { readonly cipherId?: LogId } {
+  return cipherId === undefined ? {} : { cipherId };
+}
 
 export const DEFAULT_LOG_NAME = "default";
 

@@ -143,3 +143,25 @@ export function limitsBelow(maxUncommittedBytes: number): NodeLimits {
     streamPendingBytes: share * NODE_LIMITS.streamPendingBytes,
   };
 }
+
+/** A process that may use this much memory gets the full budgets. */
+const AMPLE_MEMORY_BYTES = 1 << 30;
+/** With a smaller share, the budgets would not hold a few of the largest messages. */
+const LEAST_SHARE = 1 / 4;
+
+/**
+ * Scales the budgets for records in transit down to the memory that the process may use. Each of
+ * them takes several times its size, with copies and garbage, so any one could get it killed.
+ */
+export function fitToMemory(limits: NodeLimits, memoryBytes = Infinity): NodeLimits {
+  const share = Math.min(1, Math.max(LEAST_SHARE, memoryBytes / AMPLE_MEMORY_BYTES));
+  const scaled = (limit: number): number => Math.ceil(share * limit);
+  return {
+    ...limits,
+    pendingBytes: Math.min(limits.pendingBytes, scaled(NODE_LIMITS.pendingBytes)),
+    readerBytes: scaled(limits.readerBytes),
+    reads: scaled(limits.reads),
+    kafkaMemoryBytes: scaled(limits.kafkaMemoryBytes),
+    kafkaReads: scaled(limits.kafkaReads),
+  };
+}

@@ -1,5 +1,5 @@
 import type { LogRecord } from "../client/record.ts";
-import { decodeRecordBatch, type RecordHeader } from "../wire/records/record-batch.ts";
+import { iterateBatch, type RecordHeader } from "../wire/records/record-batch.ts";
 import {
   NEEDS_HEADER,
   parseStatePiece,
@@ -89,7 +89,7 @@ function digestIn({ headers }: LogRecord): SavedDigest | undefined {
  * snapshots are stored in the log, as records with a special header.
  */
 export function isStateSnapshotPiece(batch: Uint8Array): boolean {
-  const [first] = decodeRecordBatch(batch);
+  const [first] = iterateBatch(batch, 0);
   return first?.headers.some(({ name }) => name === STATE_HEADER) === true;
 }
 

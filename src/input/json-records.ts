@@ -3,7 +3,7 @@ import { LogError } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { withStored } from "../wire/records/header-map.ts";
-import { isDeeperThan, MAX_JSON_DEPTH, type Member, membersOf } from "./json-members.ts";
+import { isDeeperThan, MAX_JSON_DEPTH, type Member, membersOf, textOf } from "./json-members.ts";
 import { fieldsText, lostFields } from "./place-fields.ts";
 import { hasLoneSurrogate, type RecordHeader } from "../wire/records/record-batch.ts";
 import type { RecordInput } from "../wire/records/record-lines.ts";
@@ -20,16 +20,36 @@ const MAX_NAME_LENGTH = 64;
 /** The size of an empty header when it is encoded. */
 const LEAST_HEADER_BYTES = 6;
 
+/** What `JSON.parse` makes of a line. Its strings serve, because they need no second decoding. */
+interface Parsed {
+  readonly type?: unknown;
+  readonly value?: unknown;
+  readonly headers?: Readonly<Record<string, unknown>>;
+}
+
 /** Reads lines of JSON as records. */
 export class JsonRecords {
   /** The position in the input, for error messages. An example is `line 3`. */
   #place = "";
   readonly #orWhole: string;
+  /** In valid UTF-8, only an escape can give half of a surrogate pair. */
+  #hasUnicodeEscape = false;
+  /** Whether a record had a time in the log from which it was exported. */
+  #isExport = false;
 
   /** @param objectsOption the caller's option that stores each object whole, for the hints */
   constructor(objectsOption?: string) {
     this.#orWhole =
       objectsOption === undefined ? "" : `${objectsOption} stores each object whole; otherwise, `;
+  }
+
+  /** Says that an export does not keep its times, if the input is one. */
+  get warning(): string | undefined {
+    if (!this.#isExport) return undefined;
+    return (
+      'the records get new times and offsets, not the "timestamp" and "offset" of the export; ' +
+      "`balsa log copy FROM TO` copies a log with both"
+    );
   }
 
   /**
@@ -43,7 +63,8 @@ export class JsonRecords {
     const text = line.toString().trim();
     if (text === "") return undefined;
     if (!isUtf8(line)) throw this.#notUtf8(line);
-    this.#checkObject(text);
+    const parsed = this.#parseObject(text);
+    this.#hasUnicodeEscape = text.includes("\\u");
 
     const fields = new Map<string, string>();
     const others = new Map<string, string>();
@@ -67,22 +88,24 @@ export class JsonRecords {
 
     const record = {
       key: this.#key(fields.get("key") ?? "null"),
-      value: value === "null" ? undefined : (this.#bytes("value", value) ?? Buffer.from(value)),
-      headers: this.#headers(fields.get("headers") ?? "null"),
+      value: this.#value(value, parsed.value),
+      headers: this.#headers(fields.get("headers") ?? "null", parsed.headers),
     };
 
     const exact = fields.get("exactHeaders") ?? "null";
     if (exact !== "null" && record.headers) withStored(record.headers, this.#exactHeaders(exact));
 
-    const type: unknown = JSON.parse(others.get("type") ?? "null");
-    const lost = lostFields([...others.keys()], fields.has("key"), type);
-    if (lost.length > 0) throw this.#wouldLose(lost);
+    if (others.size > 0) {
+      const lost = lostFields([...others.keys()], fields.has("key"), parsed.type);
+      if (lost.length > 0) throw this.#wouldLose(lost);
+    }
 
+    if (others.has("timestamp")) this.#isExport = true;
     const time = fields.get("createTime");
     return time === undefined ? record : { ...record, createTime: Number(time) };
   }
 
-  #checkObject(text: string): void {
+  #parseObject(text: string): Parsed {
     if (text.includes("\0")) throw this.#notUtf8(Buffer.from(text));
     if (text.startsWith("[")) {
       throw this.#refusal("is a list, not a record", this.#orWhole + ONE_PER_LINE);
@@ -91,8 +114,9 @@ export class JsonRecords {
       throw this.#refusal(`is nested more than ${MAX_JSON_DEPTH} deep`, "give the value as a text");
     }
 
+    let parsed: Parsed;
     try {
-      JSON.parse(text);
+      parsed = JSON.parse(text) as Parsed;
     } catch (error) {
       if (/\}\r+\{/.test(text)) {
         throw this.#refusal(String.raw`has records that end with \r alone`, String.raw`use \n`);
@@ -104,6 +128,14 @@ export class JsonRecords {
       );
     }
     if (!text.startsWith("{")) throw this.#refusal("is not a JSON object");
+    return parsed;
+  }
+
+  #value(source: string, parsed: unknown): Buffer | undefined {
+    if (parsed === null) return undefined;
+    if (typeof parsed === "string") return Buffer.from(this.#wellFormed("value", parsed));
+    const mayBeBytes = Object.hasOwn(parsed as object, "base64");
+    return (mayBeBytes ? this.#bytes("value", source) : undefined) ?? Buffer.from(source);
   }
 
   #notUtf8(line: Buffer): LogError {
@@ -152,7 +184,7 @@ export class JsonRecords {
     return Buffer.from(base64, "base64");
   }
 
-  #headers(source: string): RecordInput["headers"] {
+  #headers(source: string, parsed: Parsed["headers"]): RecordInput["headers"] {
     if (source === "null") return undefined;
     const hint = 'headers are names with texts: "headers":{"source":"shop"}';
     if (!source.startsWith("{")) throw this.#refusal("has headers that are not an object", hint);
@@ -166,7 +198,9 @@ export class JsonRecords {
         throw this.#refusal(`has a header that is not a text: ${quoted()}`, hint);
       }
 
-      const text = this.#wellFormed("header", textOf(value));
+      // A slice of `source` would keep the whole line in memory, with any number of blanks.
+      const given = parsed?.[name];
+      const text = this.#wellFormed("header", typeof given === "string" ? given : textOf(value));
       headers.set(this.#wellFormed("header", name), text);
 
       leastBytes += LEAST_HEADER_BYTES + name.length + text.length;
@@ -194,8 +228,8 @@ export class JsonRecords {
   }
 
   #wellFormed(field: string, text: string): string {
-    if (hasLoneSurrogate(text)) throw this.#refusal(`has half of a surrogate pair in a ${field}`);
-    return text;
+    if (!this.#hasUnicodeEscape || !hasLoneSurrogate(text)) return text;
+    throw this.#refusal(`has half of a surrogate pair in a ${field}`);
   }
 
   #wouldLose(names: readonly string[]): LogError {
@@ -219,10 +253,6 @@ export class JsonRecords {
 function isStored(name: string, source: string): boolean {
   if (name === "createTime") return isCreateTime(Number(source));
   return name === "key" || name === "value" || name === "headers" || name === "exactHeaders";
-}
-
-function textOf(source: string): string {
-  return JSON.parse(source) as string;
 }
 
 function shortened(name: string): string {

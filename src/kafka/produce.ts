@@ -8,7 +8,7 @@ import type { LogApi } from "../runtime/node-api.ts";
 import { appendOrRefuse } from "../service/append.ts";
 import type { ServiceContext } from "../service/context.ts";
 import type { Release } from "../service/pending-appends.ts";
-import { countRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
+import { countNewRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { textOf } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { checkDuplicate } from "./duplicates.ts";
@@ -198,7 +198,7 @@ class PartitionAppend {
   #encode({ producer, recordCount }: SealedBatch, plain: Uint8Array): Translated {
     const payload = encodeRecordBatch(readRecords(plain, recordCount, this.#baseTime));
     this.#release = this.#context.service.pending.reserve(payload);
-    return { payload, recordCount: countRecords(payload), producer };
+    return { payload, recordCount: countNewRecords(payload), producer };
   }
 
   #append(

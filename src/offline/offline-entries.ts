@@ -33,13 +33,15 @@ export interface NewLog {
 /** Returns the entries that fit the groups and queues of a log to the logs of the new cluster. */
 export function readerControls(state: LogState, logs: readonly NewLog[]): readonly Control[] {
   const endOf = endsOf(logs);
+  const id = logs.find((log) => log.state === state)?.id;
+  const sources = logs.flatMap((log) => log.state.queues.all().map((one) => one.definition.source));
   return [
     // The members of every Kafka group must join again, because they may have read records that the
     // new cluster, which is built from a backup or a surviving disk, does not have.
     ...generationsOf(state.cursors).map(endOfGeneration),
     ...stopsOfGroups(state.cursors, endOf),
     ...renewalsOfQueues(state.queues, endOf),
-    ...renewalsOfHolds(state.holds),
+    ...renewalsOfHolds(state, id !== undefined && sources.includes(id)),
   ];
 }
 

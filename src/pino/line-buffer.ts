@@ -87,10 +87,17 @@ export class LineBuffer {
     this.losses[cause]++;
   }
 
-  /** Returns the oldest records. They stay in the buffer until {@link removeOldest} is called. */
-  oldest(): LineBatch | undefined {
-    const [group] = this.#groups;
-    if (group === undefined) return undefined;
+  /**
+   * Returns the oldest records. They stay in the buffer until {@link removeOldest} is called.
+   * @param maxRecords has no effect on a batch that was returned before
+   */
+  oldest(maxRecords = Number.POSITIVE_INFINITY): LineBatch | undefined {
+    const [first] = this.#groups;
+    if (first === undefined) return undefined;
+    const isTooLong = first.batch === undefined && first.items.length > maxRecords;
+    const group = isTooLong ? splitOff(first, maxRecords) : first;
+    if (isTooLong) this.#groups.unshift(group);
+
     const { items } = group;
     return (group.batch ??= {
       records: items.map((item) => (item instanceof Losses ? gapRecord(item) : item)),
@@ -142,6 +149,15 @@ interface Group {
 
 function isOpen({ batch, bytes }: Group): boolean {
   return batch === undefined && bytes < BATCH_BYTES;
+}
+
+/** Moves the first `count` items of a group into a new one. */
+function splitOff(group: Group, count: number): Group {
+  const items = group.items.splice(0, count);
+  const sizes = items.map((item) => (item instanceof Losses ? LINE_OVERHEAD_BYTES : sizeOf(item)));
+  const bytes = sizes.reduce((sum, size) => sum + size, 0);
+  group.bytes -= bytes;
+  return { items, bytes };
 }
 
 function sizeOf({ key, value }: Line): number {

@@ -88,11 +88,11 @@ export class LineSender {
       // `within` is needed because `connect` ignores the signal while it reads a TLS file from a
       // pipe.
       this.#client ??= await within(signal, connect(this.#settings.client, { signal }));
-      this.#producer ??= this.#client.log(this.#settings.log).producer();
+      const producer = (this.#producer ??= this.#client.log(this.#settings.log).producer());
 
-      const { records } = this.#buffer.oldest() as LineBatch;
+      const { records } = this.#buffer.oldest(await segmentRoomOf(producer, signal)) as LineBatch;
       isSent = true;
-      await this.#producer.appendBatch(records, { signal, timeoutMs: Number.POSITIVE_INFINITY });
+      await producer.appendBatch(records, { signal, timeoutMs: Number.POSITIVE_INFINITY });
 
       this.#buffer.removeOldest();
       this.#failure = undefined;
@@ -112,4 +112,11 @@ export class LineSender {
     this.#client = undefined;
     this.#producer = undefined;
   }
+}
+
+/** Returns how many lines fit into the active segment, if the log has `segment.records`. */
+async function segmentRoomOf(producer: Producer, signal: AbortSignal): Promise<number | undefined> {
+  if (!(producer instanceof LogProducer)) return undefined;
+  await producer.learnSegmentRoom(signal);
+  return producer.segmentRoom;
 }

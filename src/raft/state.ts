@@ -219,9 +219,11 @@ export function isVoter(state: RaftState): boolean {
  * Whether this node may campaign. A voter that the newest configuration removes may do so until
  * that configuration is committed, because it may have the only log that is long enough to win
  * (thesis 4.2.2). A node that cannot read its newest configuration must not campaign, because it
- * might mistake too few votes for a majority.
+ * might mistake too few votes for a majority. Nor may one that lacks entries with which the log was
+ * created: no majority has acknowledged those, so it could win.
  */
 export function mayLead(state: RaftState): boolean {
+  if (state.log.lastIndex < (state.config.originIndex ?? 0)) return false;
   if (!state.log.configurations.isCurrentKnown) return false;
   if (isVoter(state)) return true;
   const { commitIndex, config, log, mayVote } = state;

@@ -64,6 +64,8 @@ export interface RaftConfig {
    * but neither votes nor campaigns.
    */
   readonly mayVote: boolean;
+  /** The last of the entries with which the log was created, if it did not begin empty. */
+  readonly originIndex?: number | undefined;
   readonly electionTimeoutMsMin: number;
   readonly electionTimeoutMsMax: number;
   readonly heartbeatIntervalMs: number;

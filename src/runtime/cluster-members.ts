@@ -38,6 +38,8 @@ export class ClusterMembers {
   readonly #alternatives = new Map<NodeId, { readonly logged: string; readonly address: string }>();
   /** The members whose addresses may lead to another cluster, of which this node is a copy. */
   #avoided: readonly Member[] = [];
+  /** The founders of a restored or copied log, and the last of the entries that it began with. */
+  #origin: { readonly voters: readonly NodeId[]; readonly index: number } | undefined;
 
   /** @param cluster the members of the default log; given only for a named log */
   constructor(options: MemberOptions, cluster?: ClusterMembers) {
@@ -237,8 +239,23 @@ export class ClusterMembers {
     this.#follow({ voters: founders, ...(preferred.length > 0 && { preferred }) });
   }
 
+  /**
+   * Keeps the founders as the members up to the entry `index`. Earlier entries name the members of
+   * another log, and would take the vote from a founder that is still catching up.
+   */
+  keepFoundersUpTo(index: number): void {
+    this.#origin = { voters: this.voters, index };
+  }
+
   /** Switches to a new configuration of the log. */
-  changed({ membership }: Configuration): void {
+  changed({ index, membership: logged }: Configuration): void {
+    const { preferred } = logged;
+    const origin = this.#origin;
+    const isInherited = origin !== undefined && index <= origin.index;
+    const membership: Membership = isInherited
+      ? { voters: origin.voters, ...(preferred && { preferred }) }
+      : logged;
+
     // The entry that ends a joint configuration keeps the description of the entry that began it.
     const before = { ...this.#membership, voters: membership.outgoing ?? this.#membership.voters };
     if (this.#membership.outgoing === undefined) {

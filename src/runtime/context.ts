@@ -51,6 +51,10 @@ export interface NodeOptions extends BudgetOptions {
   readonly cleanerBytesPerSecond?: number | undefined;
   /** How long the leader keeps old segments for a silent follower. Only a lesson shortens it. */
   readonly followerLiveMs?: number | undefined;
+  /** As the leader, this node ends a segment before its index passes this size. */
+  readonly indexSizeMaxBytes?: number | undefined;
+  /** As the leader, this node keeps deletions by retention this far apart. The default is 0. */
+  readonly retentionCheckIntervalMs?: number | undefined;
   /** How this node compresses its cold files. The default is `none`. */
   readonly compressionType?: CompressionType | undefined;
   /** The uncompressed size of each block of a compressed file. If omitted, the default applies. */

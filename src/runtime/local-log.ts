@@ -81,6 +81,7 @@ export interface LocalLogParts
 export class LocalLog implements LogApi {
   readonly nodeId: NodeId;
   readonly id: LogId;
+  readonly cipherId: LogId | undefined;
   readonly registry: NodeMetrics;
   readonly context: LogContext;
   readonly validation: PeerValidation;
@@ -103,6 +104,7 @@ export class LocalLog implements LogApi {
     const { defaultLog, directory, logRef, options, registry } = parts;
     this.nodeId = options.nodeId;
     this.id = logRef.id;
+    this.cipherId = logRef.cipherId;
     this.#logRef = logRef;
     this.registry = registry;
     this.#host = host;

@@ -79,6 +79,9 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
     pause: (delayMs: number) => sleep(ports.scheduler, delayMs),
   };
 
+  const tracer = new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents);
+  tracer.namedLogs = () => parts.neighbour(DEFAULT_LOG.id)?.state.catalogue.logs ?? [];
+
   return {
     ...ports,
     nodeId,
@@ -89,7 +92,7 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
     budgets,
     fileSystem,
     transport,
-    encryption: encryption?.forLog(logRef.id),
+    encryption: encryption?.forLog(logRef.cipherId ?? logRef.id),
     scheduler,
     embedded,
     observe: observe && ((unstarted) => observe(unstarted, logRef)),
@@ -97,7 +100,7 @@ export function logContext(ports: NodePorts, parts: LogParts): LogContext {
       atMoment && ((name, facts) => atMoment({ name, node: nodeId, log: logRef.name, facts })),
     members: new ClusterMembers(options, defaultLog?.members),
     compactionWorkers: ports.compactionWorkers ?? inlineWorkers(runPorts),
-    tracer: new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents),
+    tracer,
     metrics,
     stopped: parts.stopped,
     neighbour: parts.neighbour,

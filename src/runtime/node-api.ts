@@ -10,6 +10,11 @@ import type { LogMetrics, MetricFamily, NodeMetrics } from "./observers/metrics/
 import type { ProcessorLoad } from "./guards/event-loop-monitor.ts";
 import type { Problem } from "./observers/problems.ts";
 import type { ReplicaApi, LogStatus } from "./replica/replica-api.ts";
+import type {
+  ReceiveLogResponse,
+  WireIncomingLog,
+  WriteFileRequest,
+} from "../wire/messages/admin-messages.ts";
 
 /** The status of a node and of one of its logs. */
 export interface NodeStatus extends LogStatus {
@@ -105,6 +110,7 @@ export interface NodeApi {
   /** Returns the logs of this node, the default log first. Some may be closed as corrupt. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
+  readonly incoming: IncomingApi;
   readonly limits: NodeLimits;
   readonly processor: ProcessorLoad;
   /** Returns the problems that the member `nodeId` has reported to this node. */
@@ -157,6 +163,27 @@ export interface KnownDeletions {
   since(topic: string): number;
 }
 
+/** Takes the files of restored and copied logs. All promises reject with LogError only. */
+export interface IncomingApi {
+  /** The number of partitions whose files wait on this disk for their log. */
+  readonly count: number;
+  /**
+   * Checks that this node could serve the log. Unless `onlyChecks` is set, it then takes each
+   * partition as far as its files allow, and returns the steps that they have reached.
+   */
+  receive(log: WireIncomingLog, onlyChecks: boolean): Promise<ReceiveLogResponse["partitions"]>;
+  /** Stores a piece of a file, and returns the position of the next piece. */
+  write(request: WriteFileRequest): Promise<number>;
+  /** Decrypts the name of a group or a queue in a backup, if this node has its key. */
+  decryptName(text: string, hash: string, cipherId: LogId): string | undefined;
+}
+
+export interface Publication {
+  /** Partition 0. After a check, it is set only if the same token has created the log. */
+  readonly created: NamedLog | undefined;
+  readonly voters: readonly NodeId[];
+}
+
 /** The named logs of the cluster. All promises reject with LogError only. */
 export interface CatalogueApi {
   /**
@@ -166,6 +193,12 @@ export interface CatalogueApi {
    * @throws LogError LOG_EXISTS, INVALID_ARGUMENT
    */
   create(name: string, settings: Partial<LogSettings>, options?: Creation): Promise<NamedLog>;
+  /**
+   * Creates a log whose files this node has received. Only the leader of the default log accepts
+   * this call.
+   * @throws LogError LOG_EXISTS, INVALID_ARGUMENT
+   */
+  publish(log: WireIncomingLog, onlyChecks: boolean): Promise<Publication>;
   /** Returns the settings that this node gives a new log by default. */
   defaultSettings(): LogSettings;
   hasRemoteStore(): boolean;

@@ -20,6 +20,7 @@ import { CatalogueChanges } from "./features/named-logs/catalogue-changes.ts";
 import { type ClosedLog, canBecomeNonVoter } from "./features/named-logs/closed-log.ts";
 import { followCluster } from "./features/named-logs/follow-cluster.ts";
 import { LogMembers } from "./features/named-logs/log-members.ts";
+import { IncomingLogs } from "./features/named-logs/incoming-logs.ts";
 import { NamedLogs } from "./features/named-logs/named-logs.ts";
 import { RemoteEraser } from "./features/named-logs/remote-eraser.ts";
 import { whyUnreadable } from "./features/named-logs/why-unreadable.ts";
@@ -54,6 +55,7 @@ const REMIND_EVERY_MS = 600_000;
  */
 export class LogNode implements NodeApi {
   readonly nodeId: NodeId;
+  readonly incoming: NodeApi["incoming"];
   readonly catalogue: CatalogueApi;
   readonly #ports: NodePorts;
   readonly #directory: DataDirectory;
@@ -202,10 +204,12 @@ export class LogNode implements NodeApi {
       diskForgot: (reason) => this.#diskId.diskForgot(reason),
       canBecomeNonVoter: () => canBecomeNonVoter(this.#default),
     });
-    this.#named = new NamedLogs(host, this.#default, directories);
+    const incoming = new IncomingLogs(this.#default, directories, directory.space);
+    this.incoming = incoming;
+    this.#named = new NamedLogs(host, this.#default, directories, incoming);
     this.#members = new LogMembers(this.#default, this.#named);
     this.#eraser = new RemoteEraser(this.#default);
-    this.catalogue = new CatalogueChanges(this.#default);
+    this.catalogue = new CatalogueChanges(this.#default, incoming);
 
     this.#diskId = new DiskIdReplacement(this.#default, this.#named, directory, transport);
     this.#exclusion = new Exclusion(this.#default);
@@ -271,13 +275,6 @@ export class LogNode implements NodeApi {
 
   get limits(): NodeLimits {
     return this.#context.budgets.limits;
-  }
-
-  /** Calls `listener` when many logs are waiting for their first leader, and when that ends. */
-  onManyStarting(listener: (areMany: boolean) => void): void {
-    const { starting } = this.#context.budgets;
-    starting.onChange(listener);
-    if (starting.areMany) listener(true);
   }
 
   get processor(): ProcessorLoad {

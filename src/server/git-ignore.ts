@@ -1,5 +1,6 @@
-import { appendFile, readFile, rm } from "node:fs/promises";
+import { appendFile, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { readTextFile } from "../common/system-text-file.ts";
 import { BALSA_FILE_PATTERNS } from "../storage/disk/layout.ts";
 
 const FILE = ".gitignore";
@@ -44,5 +45,5 @@ function lineOf(pattern: string): string {
 }
 
 function textIn(folder: string): Promise<string | undefined> {
-  return readFile(join(folder, FILE), "utf8").catch(() => undefined);
+  return readTextFile(join(folder, FILE)).catch(() => undefined);
 }

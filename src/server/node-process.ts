@@ -112,7 +112,9 @@ export async function runNode(
 
   const remote = await remotePorts(configured, !guest, fileSystem).catch(giveUp);
 
-  const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles };
+  // Without a limit, Node reports 0 or a huge number.
+  const memoryBytes = process.constrainedMemory() || undefined;
+  const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles, memoryBytes };
   const ports: PortsByName = {};
   const node = await LogNode.start(nodeOptions, {
     clock: systemClock,

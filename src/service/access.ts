@@ -30,9 +30,10 @@ const NAMED_NEEDS: ReadonlyMap<string, Need> = new Map(
 export const REQUIRED_RIGHTS: ReadonlyMap<string, Need> = new Map([...PLAIN_NEEDS, ...NAMED_NEEDS]);
 
 /**
- * The call that is logged only once per connection, because a backup makes it thousands of times.
+ * The calls that are logged only once per connection, because a backup or a restore makes them
+ * thousands of times.
  */
-const LOGGED_ONCE = "ReadFile";
+const LOGGED_ONCE: ReadonlySet<string> = new Set(["ReadFile", "ReceiveLog", "WriteFile"]);
 
 /** The only client that has rights at a node without an access file. */
 const OWNER = "admin";
@@ -183,7 +184,7 @@ export class AccessControl implements PortGuard {
     const { identity } = this.#identify(call);
     const name = nameOf(call);
     // Denied calls are also logged only once, so that a caller without rights cannot flood the log.
-    if (name === LOGGED_ONCE || result === "PERMISSION_DENIED") {
+    if (LOGGED_ONCE.has(name) || result === "PERMISSION_DENIED") {
       const logged = this.#logged.get(connection) ?? new Set();
       if (logged.has(`${name} ${result}`)) return;
       this.#logged.set(connection, logged.add(`${name} ${result}`));

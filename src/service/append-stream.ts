@@ -4,6 +4,7 @@ import { inMicrotask } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type {
   AppendAck,
+  AppendApi,
   AppendCallback,
   Expectation,
 } from "../runtime/replica/appends/append-api.ts";
@@ -41,6 +42,7 @@ const WORK_PER_CALL = { appends: 8, bytes: 32 << 10 };
 
 interface Opened extends OpenProducer {
   readonly term: Term;
+  readonly proposals: AppendApi;
 }
 
 /** An append that has arrived and is not answered yet. */
@@ -148,7 +150,7 @@ class AppendStream {
     checkProducerId(this.#context, open.producerId, this.#call);
     const { term, barrier } = proposals.openProducer(open.producerId, open.producerEpoch);
 
-    this.#opened = { ...open, term };
+    this.#opened = { ...open, term, proposals };
     const opened = { term, barrier, leaderId: log.nodeId, pipelinesConditions: true };
     this.#write({ opened, acks: null, failures: [] });
   }
@@ -286,7 +288,9 @@ class AppendStream {
 
   #write(message: AppendStreamResponse): void {
     if (this.#ended || this.#call.cancelled) return;
-    if (this.#call.write(message)) return;
+    const { segmentBaseOffset, segmentRecords } = this.#opened?.proposals.recordLimit() ?? {};
+    const sent = segmentRecords ? { ...message, segmentBaseOffset, segmentRecords } : message;
+    if (this.#call.write(sent)) return;
     this.#writesBlocked = true;
     this.#pauseOrResume();
   }

@@ -67,6 +67,9 @@ const ADMIN_CALLS: Readonly<Record<keyof AdminService, Rule>> = {
   CreateLog: { admin: "create a log" },
   AddPartitions: { admin: "add partitions to a log" },
   DeleteLog: { admin: "delete a log" },
+  ReceiveLog: { admin: "receive a restored or copied log" },
+  WriteFile: { admin: "write the files of a restored or copied log" },
+  PublishLog: { admin: "check or create a restored or copied log" },
 };
 
 function needsOf(service: string, calls: Readonly<Record<string, Rule>>): [string, Need][] {

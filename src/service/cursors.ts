@@ -1,6 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LEASE_MS, MAX_LEASE_MS, MIN_LEASE_MS } from "../common/limits.ts";
+import { unknownGroup } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import type {
@@ -124,15 +125,7 @@ async function requireGroup(
   name: string,
 ): Promise<void> {
   const exists = await log.replica().cursors.exists(kind, name);
-  if (exists) return;
-
-  const isKafka = kind === "kafkaGroup";
-  const what = isKafka ? "the cluster knows no Kafka group" : "the log knows no group";
-  throw new LogError("INVALID_ARGUMENT", `${what} ${JSON.stringify(name)}`, {
-    hint:
-      `\`balsa group list\` shows the groups${isKafka ? "" : ", and Kafka's need --kafka"}; ` +
-      "to create one, give --create or create: true, in a release after 0.11.0",
-  });
+  if (!exists) throw unknownGroup(name, kind === "kafkaGroup");
 }
 
 function kafkaGroupsOf(log: LogApi): KafkaGroupsApi {

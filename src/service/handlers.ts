@@ -1,5 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
+import { exactName } from "../common/partition-name.ts";
+import { partitionsBeside } from "./partitions-beside.ts";
 import type { Clock, Scheduler } from "../common/ports.ts";
 import type { ResolvedSetting } from "../runtime/config/config.ts";
 import type { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
@@ -23,6 +25,7 @@ import { append } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
 import { getStream, readStream } from "./answer-streams.ts";
+import { publishLog, receiveLog, writeFile } from "./incoming-logs.ts";
 import { KeyDispatchers } from "./key-dispatcher.ts";
 import { answerBytes, getKey } from "./keys.ts";
 import { addPartitions, createLog, deleteLog, listLogs, resolveLog } from "./logs.ts";
@@ -130,7 +133,8 @@ function contextOf(logs: ServedLogs, call: ServerCall): Received<ServiceContext>
   }
 }
 
-function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
+/** Each of these makes a handler of one kind serve the log that its call names. */
+function wrappersOf(logs: ServedLogs) {
   const unary =
     <Request, Response>(
       handler: UnaryHandler<Request, Response>,
@@ -164,6 +168,11 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
       else serveStream(context, call, () => handler(context, call));
     };
 
+  return { unary, stream, duplex };
+}
+
+function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
+  const { duplex, stream, unary } = wrappersOf(logs);
   return {
     Append: unary((context, request, _signal, call) => append(context, pending, request, call)),
     AppendStream: duplex((context, call) => appendStream(context, pending, call)),
@@ -211,6 +220,9 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     CreateLog: unary(createLog),
     AddPartitions: unary(addPartitions),
     DeleteLog: unary(deleteLog),
+    ReceiveLog: unary(receiveLog),
+    WriteFile: unary(writeFile),
+    PublishLog: unary(publishLog),
   };
 }
 
@@ -218,9 +230,11 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
  * Returns the error with which a call ends, and logs it if it is unexpected. The node adds the
  * log's name to the error, because clients in other languages do not add it themselves.
  */
-function failure({ log }: ServiceContext, thrown: unknown): unknown {
+function failure(context: ServiceContext, thrown: unknown): unknown {
+  const { log } = context;
   log.unexpected(thrown);
-  return isOwnError(thrown) ? errorAbout(log.name, thrown) : thrown;
+  if (!isOwnError(thrown)) return thrown;
+  return errorAbout(partitionsBeside(context) ? exactName(log.name) : log.name, thrown);
 }
 
 /** Starts the handler of a stream. Any error that ends the stream goes through {@link failure}. */

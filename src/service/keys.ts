@@ -5,6 +5,7 @@ import type { CompactedKeysApi, ReadAnswer } from "../runtime/replica/reads/read
 import { readNewest } from "../runtime/replica/features/key-index/read-newest.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
+import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
 import { partitionsBeside } from "./partitions-beside.ts";
@@ -43,7 +44,7 @@ export async function getKey(
 
 /** Returns the size of the record in an answer to `Get`. */
 export function answerBytes({ record }: GetResponse): number {
-  return record === null ? 0 : typedSize(record);
+  return record === null ? 0 : typedSize(record) + headerMemoryOf(record);
 }
 
 /**

@@ -3,6 +3,7 @@ import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts"
 import { SETTINGS, shortKey } from "../common/log-settings.ts";
 import {
   checkLogName,
+  cipherOf,
   DEFAULT_LOG,
   isDefaultLog,
   isLogId,
@@ -86,7 +87,12 @@ export async function namedLogs(
 ): Promise<readonly NamedLog[]> {
   const listed = await node.catalogue.list(consistency);
   if (consistency === "linearizable") return listed;
-  const open = node.logs().flatMap(({ id, name }) => (id === DEFAULT_LOG.id ? [] : { id, name }));
+  const open = node.logs().flatMap((log) => {
+    const { id, name } = log;
+    return id === DEFAULT_LOG.id
+      ? []
+      : { id, name, ...cipherOf(listed.find((one) => one.id === id) ?? log) };
+  });
   const all = [...listed, ...open].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id));
   // If two logs have the same name, the earlier one was deleted.
   const newest = new Map(all.map((log) => [log.name, log]));
@@ -166,6 +172,7 @@ export async function listLogs(
     const status = isLocal ? undefined : await statusFromLeader(context, log.id);
     return {
       ...listed(context, log, brief),
+      ...cipherOf(log),
       ...(status && { status }),
       ...(!isConfirmed && { unconfirmed: true }),
     };
@@ -295,7 +302,7 @@ export async function extendLog(
  * then fails, and the client retries at the new leader. A retry is safe only if `token` identifies
  * the request, so without a token the wait continues.
  */
-async function waitForLeaders(
+export async function waitForLeaders(
   { node }: ServiceContext,
   first: NamedLog,
   token: string | undefined,

@@ -91,6 +91,7 @@ async function describe(
   const waiting = jobs.size - jobs.held.size - jobs.parked;
   const { delayed } = status.survey();
   const oldestDueMs = source.name === "" ? undefined : status.oldestDueMs();
+  const stalledMs = source.name === "" ? undefined : status.stalledMs();
   const [oldest] = jobs.values();
   // Keys and errors tell something about the records.
   const mayRead = source.name !== undefined && grants(rights, "inspect", source.name);
@@ -108,6 +109,7 @@ async function describe(
     parked: jobs.parked,
     delayed: Math.min(delayed, waiting),
     ...(oldestDueMs !== undefined && { oldestDueTimestamp: Math.floor(oldestDueMs) }),
+    ...(stalledMs !== undefined && { stalledMs }),
     paused,
     ...(rate !== undefined && { rate }),
     overBudget: status.isOverBudget(),

@@ -5,10 +5,11 @@ import type { Consistency, ReadAnswer } from "../runtime/replica/reads/read-api.
 import type { ServerCall } from "../wire/call-network.ts";
 import {
   firstRecords,
-  frameRecords,
   halvedAbove,
   iterateFrames,
+  recordsFrom,
 } from "../wire/records/frame-records.ts";
+import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import type {
   EntryRequest,
   EntryResponse,
@@ -69,6 +70,8 @@ export async function readPage(
   signal: AbortSignal,
   share: ReaderShare,
 ): Promise<SizedResponse<ReadResponse>> {
+  if (request.atTimestamp !== undefined) return readAtTime(context, request, signal, share);
+
   for (let next = request; ; ) {
     const page = await readOnce(context, next, signal, share);
     const { highWatermark, nextOffset, records } = page.response;
@@ -78,6 +81,20 @@ export async function readPage(
     signal.throwIfAborted();
     next = { ...request, fromOffset: nextOffset };
   }
+}
+
+async function readAtTime(
+  context: ServiceContext,
+  { atTimestamp, ...request }: ReadRequest,
+  signal: AbortSignal,
+  share: ReaderShare,
+): Promise<SizedResponse<ReadResponse>> {
+  const { consistency, minHighWatermark } = request;
+  const found = await offsets(context, { atTimestamp, consistency, minHighWatermark }, signal);
+  const fromOffset = Math.max(found.logStartOffset, found.offsetAtTimestamp ?? 0);
+
+  const { response, bytes } = await readPage(context, { ...request, fromOffset }, signal, share);
+  return { response: { ...response, offsetAtTimestamp: fromOffset }, bytes };
 }
 
 async function readOnce(
@@ -118,12 +135,10 @@ async function readOnce(
     return { response: { ...empty, ...page }, bytes: page.frames.length };
   }
 
-  const pages = recordPages(frames, from, maxBytes);
-  const page = pages.next().value;
-  const last = pages.next().done === true;
-  const next = last || page === undefined ? nextOffset : page.nextOffset;
-  const bytes = page?.bytes ?? 0;
-  metrics.fetched(next - from, bytes);
+  const [page] = recordPages(frames, from, maxBytes);
+  const next = page?.isLast === false ? page.nextOffset : nextOffset;
+  metrics.fetched(next - from, page?.bytes ?? 0);
+  const bytes = page?.heldBytes ?? 0;
   return { response: { ...empty, records: page?.records ?? [], nextOffset: next }, bytes };
 }
 
@@ -298,6 +313,9 @@ interface RecordPage {
   readonly records: readonly LogRecord[];
   readonly nextOffset: Offset;
   readonly bytes: number;
+  /** The size with the memory of the decoded headers. */
+  readonly heldBytes: number;
+  readonly isLast: boolean;
 }
 
 /** A generous estimate of the bytes for the numbers, tags and lengths of one typed record. */
@@ -320,22 +338,23 @@ export function* recordPages(
   maxBytes: number,
 ): Generator<RecordPage> {
   let records: LogRecord[] = [];
-  let bytes = 0;
+  let [bytes, heldBytes] = [0, 0];
   let nextOffset = from;
   for (const frame of iterateFrames(frames)) {
-    for (const record of frameRecords(frame)) {
-      if (record.offset < from) continue;
+    for (const record of recordsFrom(frame, from)) {
       const size = typedSize(record);
-      if (records.length > 0 && bytes + size > maxBytes) {
-        yield { records, nextOffset, bytes };
+      const held = size + headerMemoryOf(record);
+      if (records.length > 0 && (bytes + size > maxBytes || heldBytes + held > MAX_READ_BYTES)) {
+        yield { records, nextOffset, bytes, heldBytes, isLast: false };
         records = [];
-        bytes = 0;
+        [bytes, heldBytes] = [0, 0];
       }
 
       records.push(record);
       bytes += size;
+      heldBytes += held;
       nextOffset = (record.offset + 1) as Offset;
     }
   }
-  if (records.length > 0) yield { records, nextOffset, bytes };
+  if (records.length > 0) yield { records, nextOffset, bytes, heldBytes, isLast: true };
 }

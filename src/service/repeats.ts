@@ -2,7 +2,7 @@
 // only the right to append, so it learns nothing but whether a whole batch is the same.
 import type { Offset } from "../common/brand.ts";
 import type { CheckRepeatRequest, CheckRepeatResponse } from "../wire/messages/log-messages.ts";
-import { frameRecords, iterateFrames } from "../wire/records/frame-records.ts";
+import { iterateFrames, recordsFrom } from "../wire/records/frame-records.ts";
 import { checksumOf } from "../input/same-input.ts";
 import type { ServiceContext } from "./context.ts";
 import { frameBytes } from "./read.ts";
@@ -35,7 +35,7 @@ export async function differsFromLastBatch(
     const answer = await reader.read(from as Offset, PAGE_BYTES, "local");
     for (const frame of iterateFrames(frameBytes(answer))) {
       if (frame.header.baseOffset >= end) break;
-      for (const record of frameRecords(frame)) {
+      for (const record of recordsFrom(frame, from)) {
         const given = checksums[record.offset - batch.offset];
         if (given !== undefined && given !== checksumOf(record)) differs = true;
       }

@@ -262,7 +262,7 @@ function* messagesOf(
       position = page.nextOffset;
     }
   } else {
-    for (const { records, bytes, nextOffset } of recordPages(frames, from, maxBytes)) {
+    for (const { records, heldBytes: bytes, nextOffset } of recordPages(frames, from, maxBytes)) {
       yield { message: { ...ends, nextOffset, records, frames: NO_FRAMES }, bytes };
       position = nextOffset;
     }

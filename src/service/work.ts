@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
-import { bytesOf } from "../runtime/replica/features/queues/job-records.ts";
+import { bytesOf } from "../runtime/replica/features/queues/kept-records.ts";
 import type {
   ReportedOutcome,
   WorkerSession,
@@ -17,6 +17,7 @@ import type {
   WorkResponse,
 } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
+import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import { DEFAULT_READ_BYTES, type ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 import { readableSource } from "./queues.ts";
@@ -85,8 +86,11 @@ class WorkStream implements WorkerStream {
 
   send(job: Job): void {
     if ((this.#next?.bytes ?? 0) >= DEFAULT_READ_BYTES) this.#flush();
-    const bytes = job.record === null ? 0 : bytesOf(job.record);
-    this.#nextMessage(bytes).jobs.push(job);
+    const { record } = job;
+    const bytes = record === null ? 0 : bytesOf(record);
+    // One job alone must not look like a stream that its worker does not read.
+    const headerBytes = record === null ? 0 : Math.min(headerMemoryOf(record), MAX_MESSAGE_BYTES);
+    this.#nextMessage(bytes + headerBytes).jobs.push(job);
     this.#context.metrics.fetched(1, bytes);
   }
 

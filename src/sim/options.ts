@@ -10,6 +10,7 @@ import { NODE_LIMITS, type NodeLimits } from "../common/node-limits.ts";
 import { type Random, randomInteger } from "../common/ports.ts";
 import type { NodeOptions, NodePorts } from "../runtime/context.ts";
 import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../statemachine/settings.ts";
+import type { CodecName } from "../storage/compression/codecs.ts";
 import { DATA_DIRECTORY } from "./cluster/sim-log.ts";
 import { type NetworkLimits, REAL_NETWORK } from "./network/limits.ts";
 import type { PastKind } from "./past/kinds.ts";
@@ -66,6 +67,10 @@ export interface SimulationOptions {
   readonly keyIndex?: "always" | "switched" | undefined;
   /** If true, nodes compress cold files. */
   readonly compression?: boolean | undefined;
+  /** The codec for that. The default is deflate, because a browser has no other. */
+  readonly codec?: CodecName | undefined;
+  readonly indexSizeMaxBytes?: number;
+  readonly retentionCheckIntervalMs?: number;
   /** If true, nodes encrypt records. */
   readonly encryption?: boolean | undefined;
   /** If true, nodes share a remote store and move old segments there. */
@@ -340,10 +345,12 @@ export function nodeOptions(
     scrubsContinuously: true,
     cleanerThreads: options.cleanerThreads,
     cleanerBytesPerSecond: options.cleanerBytesPerSecond,
+    indexSizeMaxBytes: options.indexSizeMaxBytes,
+    retentionCheckIntervalMs: options.retentionCheckIntervalMs,
     followerLiveMs: options.followerLiveMs,
     namedLogFiles: options.namedLogFiles ?? 3,
     journalBytes: journalBytes(options),
-    compressionType: options.compression === true ? "deflate" : "none",
+    compressionType: options.compression === true ? (options.codec ?? "deflate") : "none",
     compressionBlockBytes: COMPRESSION_BLOCK_BYTES,
     space: { lowBytes: lowBytes(options), reserveBytes: RESERVE_BYTES },
     settings: { ...DEFAULT_LOG_SETTINGS, ...options.settings, segmentBytes },

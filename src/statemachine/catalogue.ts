@@ -1,6 +1,7 @@
 import type { NodeId } from "../common/brand.ts";
 import {
   type CatalogueIds,
+  cipherOf,
   isLogId,
   isLogName,
   type LogId,
@@ -25,6 +26,15 @@ export interface LogDescriptor extends NamedLog {
   readonly clusterVersion: number;
   /** The initial value of the log's running hash over its entries, before entry 1 is added. */
   readonly firstChain: number;
+  /** Set for a log that begins with the files of a backup. */
+  readonly origin?: FilesOrigin | undefined;
+}
+
+interface FilesOrigin {
+  /** Names the directory in which a node has received the files. */
+  readonly key: string;
+  /** The last entry in the files. A replica that lacks it must not lead. */
+  readonly lastIndex: number;
 }
 
 /** The list of the named logs of a cluster. It is part of the state of the default log. */
@@ -169,11 +179,14 @@ function withErasing(
  * Returns the JSON fields of a descriptor. The keys are sorted, as in all entries and checkpoints.
  */
 export function descriptorFields(log: LogDescriptor): JsonFields {
+  const { origin } = log;
   return {
+    ...cipherOf(log),
     clusterVersion: log.clusterVersion,
     firstChain: log.firstChain,
     id: log.id,
     name: log.name,
+    ...(origin && { origin: { key: origin.key, lastIndex: origin.lastIndex } }),
     preferred: log.preferred,
     settings: settingsFields(log.settings),
     voters: log.voters.map(({ nodeId, diskId }) => ({ diskId, nodeId })),
@@ -239,14 +252,22 @@ function descriptorsOf(value: unknown): readonly LogDescriptor[] | undefined {
 
 function descriptorOf(value: unknown): LogDescriptor | undefined {
   if (!isPlainObject(value)) return undefined;
-  const { clusterVersion, firstChain, id, name, preferred, voters } = value;
+  const { cipherId, clusterVersion, firstChain, id, name, origin, preferred, voters } = value;
   if (!isLogId(id) || !isLogName(name)) return undefined;
   if (!isCount(clusterVersion) || !isCount(firstChain)) return undefined;
   if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
   if (!Array.isArray(voters) || voters.length === 0 || !voters.every(isVoter)) return undefined;
   const settings = isPlainObject(value["settings"]) ? settingsOf(value["settings"]) : undefined;
   if (typeof settings !== "object") return undefined;
-  return { id, name, voters, preferred, settings, clusterVersion, firstChain };
+  if (cipherId !== undefined && !isLogId(cipherId)) return undefined;
+  if (origin !== undefined && !isFilesOrigin(origin)) return undefined;
+
+  const copied = { ...cipherOf({ cipherId }), ...(origin && { origin }) };
+  return { id, name, voters, preferred, settings, clusterVersion, firstChain, ...copied };
+}
+
+function isFilesOrigin(value: unknown): value is FilesOrigin {
+  return isPlainObject(value) && isText(value["key"]) && isCount(value["lastIndex"]);
 }
 
 function isVoter(value: unknown): value is LogDescriptor["voters"][number] {

@@ -178,6 +178,11 @@ export class CursorTable {
   readonly #cursors = new Map<number, Cursor>();
   readonly #idsOfHash = new Map<string, Set<number>>();
   readonly #generations = new Map<string, StoredGeneration>();
+  /**
+   * For each group that was used without moving, its `usedMs` before that. Only reports need it,
+   * so checkpoints leave it out.
+   */
+  readonly #movedMs = new Map<number, number>();
   #lastEpoch: number;
 
   constructor(
@@ -219,6 +224,11 @@ export class CursorTable {
 
   get(id: number): Cursor | undefined {
     return this.#cursors.get(id);
+  }
+
+  /** Returns the time at which a group last moved, or a later time at which it was used. */
+  movedMs({ id, usedMs }: Cursor): number {
+    return this.#movedMs.get(id) ?? usedMs;
   }
 
   find(kind: CursorKind, hash: string): Cursor | undefined {
@@ -283,6 +293,9 @@ export class CursorTable {
     const before = this.#cursors.get(id);
     if (before?.kind === "kafkaGroup") this.kafkaUsage.count(before, -1);
     if (kind === "kafkaGroup") this.kafkaUsage.count(cursor, 1);
+    if (isGroup(cursor) && before?.next === cursor.next) {
+      this.#movedMs.set(id, this.movedMs(before));
+    } else this.#movedMs.delete(id);
     this.#cursors.set(id, cursor);
     this.#idsOfHash.set(hash, (this.#idsOfHash.get(hash) ?? new Set<number>()).add(id));
   }
@@ -292,6 +305,7 @@ export class CursorTable {
     if (cursor === undefined) return;
     if (cursor.kind === "kafkaGroup") this.kafkaUsage.count(cursor, -1);
     this.#cursors.delete(id);
+    this.#movedMs.delete(id);
     const ids = this.#idsOfHash.get(cursor.hash);
     ids?.delete(id);
     if (ids?.size === 0) this.#idsOfHash.delete(cursor.hash);
@@ -329,6 +343,7 @@ export class CursorTable {
     const append = { sequence, next, offset: baseOffset, index, term };
     const latest = [...name.latest, append].slice(-REMEMBERED_APPENDS);
     this.#cursors.set(name.id, { ...name, next, usedMs: timestamp, latest });
+    this.#movedMs.delete(name.id);
   }
 
   /**
@@ -337,6 +352,7 @@ export class CursorTable {
    * expire early after a jump forward.
    */
   #startPeriod(timestamp: number): void {
+    this.#movedMs.clear();
     for (const name of this.#cursors.values()) {
       if (name.usedMs > timestamp || name.kind.startsWith("kafka")) {
         this.#cursors.set(name.id, { ...name, usedMs: timestamp });

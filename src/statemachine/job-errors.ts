@@ -1,3 +1,4 @@
+import { utf8Length } from "../common/job-error.ts";
 import type { StoredText } from "./queue-controls.ts";
 
 /** The number that stands for no error. */
@@ -85,11 +86,9 @@ export class JobErrors {
   }
 }
 
-const encoder = new TextEncoder();
-
 /** Returns the size of an error message in a checkpoint. */
 export function storedBytes(text: StoredText | undefined): number {
-  return text === undefined ? 0 : encoder.encode(JSON.stringify(text)).length;
+  return text === undefined ? 0 : utf8Length(JSON.stringify(text));
 }
 
 function keyOf(text: StoredText): string {

@@ -21,7 +21,15 @@ import {
   decodeControl,
   type LogControl,
 } from "./control.ts";
-import { applyHold, hasHolds, type Holds, holdsOfFields, holdsUnder, NO_HOLDS } from "./holds.ts";
+import {
+  applyHold,
+  hasHolds,
+  type Holds,
+  holdsAtVersion,
+  holdsOfFields,
+  holdsUnder,
+  NO_HOLDS,
+} from "./holds.ts";
 import { configurationIn, membersFields, membersOfFields } from "./members.ts";
 import { CursorTable, namesFields, namesOfFields } from "./cursors.ts";
 import { purgesMore, nextPurge, type PurgeMark, purgeOfFields } from "./purge.ts";
@@ -218,7 +226,7 @@ export class LogState {
       ...(this.#cursors.isUsed && { names: this.#cursors.copy() }),
       ...(this.#queues.lastId > 0 && { queues: this.#queues.copy() }),
       ...(this.#catalogue.created > 0 && { catalogue: this.#catalogue }),
-      ...(hasHolds(this.#holds) && { holds: this.#holds }),
+      ...((hasHolds(this.#holds) || this.#holds.queueLogs !== undefined) && { holds: this.#holds }),
       voters: this.#origin.voters,
       clusterVersion: this.clusterVersion,
     };
@@ -267,7 +275,7 @@ export class LogState {
     if (belongsTo(control, "cursors")) return;
 
     if (belongsTo(control, "queues")) this.#queues.apply(control, timestamp);
-    else if (belongsTo(control, "holds")) this.#holds = applyHold(this.#holds, control, index);
+    else if (belongsTo(control, "holds")) this.#holds = applyHold(this, control, index);
     else if (belongsTo(control, "catalogue")) {
       this.#catalogue = applyCatalogue(this.#catalogue, control);
     } else if (belongsTo(control, "remote")) {
@@ -302,7 +310,7 @@ export class LogState {
   }
 
   #useSettings(settings: LogSettings, index: LogIndex): void {
-    this.#holds = holdsUnder(this.#holds, settings, this.#settings === undefined);
+    this.#holds = holdsUnder(this, settings, this.#settings === undefined);
     this.#isPurgeOutdated ||= purgesMore(settings, this.#settings);
     this.#settings = settings;
     this.#remote = applyRemoteSetting(this.#remote, settings.remoteStorageEnable, index);
@@ -331,6 +339,7 @@ export class LogState {
   }
 
   #reachVersion(version: number): void {
+    if (this.#settings !== undefined) this.#holds = holdsAtVersion(this, version);
     this.#origin = { ...this.#origin, clusterVersion: Math.max(this.clusterVersion, version) };
   }
 

@@ -1,11 +1,13 @@
 import { assert } from "../common/assert.ts";
 import { FatalError } from "../common/errors.ts";
 import { isLogId, type LogId, sequenceOf } from "../common/log-id.ts";
+import { IncomingDirectories } from "./backup/incoming-directories.ts";
 import type { DataDirectory } from "./data-directory.ts";
 import { absent, CorruptionError, corruptionIn } from "./disk/corruption.ts";
 import { type FileSystem, isNoRoom } from "./disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "./disk/hard-state.ts";
 import { IDENTITY_FORMAT, misplacedLog, openIdentity } from "./disk/identity.ts";
+import { parseIncomingName } from "./disk/incoming-names.ts";
 import {
   directoryOf,
   IDENTITY_FILE,
@@ -50,6 +52,12 @@ export interface InitialIdentity {
   readonly cluster: ClusterIdentity;
 }
 
+/** What a node needs to create its directory of a log. */
+export interface Founding extends InitialIdentity {
+  /** Names the files with which the log begins, which this node may have received. */
+  readonly filesKey?: string | undefined;
+}
+
 /** The directory of a named log, opened. */
 export interface NamedDirectory extends LogDirectory {
   readonly path: string;
@@ -74,6 +82,7 @@ export interface NamedDirectoriesOptions extends LogOptions {
 export class NamedDirectories {
   /** One sentence for each problem that was found or repaired at start. */
   readonly notes: string[] = [];
+  readonly incoming: IncomingDirectories;
   readonly #fileSystem: FileSystem;
   readonly #path: string;
   readonly #root: DataDirectory;
@@ -84,6 +93,7 @@ export class NamedDirectories {
    */
   readonly #recovered = new Set<LogId>();
   #list: PairedRecord<LogList> | undefined;
+  #creatingList: Promise<void> | undefined;
 
   /** @param root The data directory at `path`. Its cluster must be known. */
   constructor(
@@ -96,6 +106,7 @@ export class NamedDirectories {
     this.#path = path;
     this.#root = root;
     this.#options = options;
+    this.incoming = new IncomingDirectories(fileSystem, path);
     root.storedJournal.follow(root.hardState);
   }
 
@@ -124,7 +135,8 @@ export class NamedDirectories {
       await this.#mark(lost, "creating");
     }
 
-    const unknown = names.filter((name) => !this.list.logs.has(name));
+    const unknown = names.filter((name) => !this.list.logs.has(name) && !parseIncomingName(name));
+    await this.incoming.recover(names);
     await this.removeDeleted();
     return unknown.map((name) => join(logs, name));
   }
@@ -150,15 +162,21 @@ export class NamedDirectories {
     await this.#list?.update((list) => ({ ...list, displaced: ids }));
   }
 
+  /** Creates the list unless it exists. Only then does a start look into `logs`. */
+  async createList(): Promise<void> {
+    const create = async (): Promise<void> => {
+      // Create the list first, because `hasLogs` without a list means that the list was lost.
+      await this.#openList([]);
+      await this.#root.identity.update((current) => ({ ...current, hasLogs: true }));
+    };
+    if (this.#list === undefined) this.#creatingList ??= create();
+    await this.#creatingList;
+  }
+
   /** Adds new logs to the list. {@link open} creates their directories. */
   async add(ids: readonly LogId[]): Promise<void> {
     if (ids.length === 0) return;
-    const { identity } = this.#root;
-    if (this.#list === undefined) {
-      // Create the list first, because `hasLogs` without a list means that the list was lost.
-      await this.#openList([]);
-      await identity.update((current) => ({ ...current, hasLogs: true }));
-    }
+    await this.createList();
     await this.#fileSystem.makeDirectory(join(this.#path, LOGS_DIRECTORY));
     await this.#mark(ids, "creating", Math.max(...ids.map(sequenceOf)));
   }
@@ -168,10 +186,14 @@ export class NamedDirectories {
    * @param founding The identity for a log that is in the state `creating`.
    * @throws FatalError in the same cases as `openDataDirectory`, and if the hard state is lost.
    */
-  async open(id: LogId, founding?: InitialIdentity): Promise<NamedDirectory> {
+  async open(id: LogId, founding?: Founding): Promise<NamedDirectory> {
     const fileSystem = this.#fileSystem;
     const path = namedLogPath(this.#path, id);
     const notes: string[] = [];
+
+    if (founding?.filesKey !== undefined && !(await fileSystem.exists(path))) {
+      await this.incoming.claim(founding.filesKey, path, this.#identityOf(founding));
+    }
 
     const listed = await fileSystem.list(path);
     const names = listed ?? [];
@@ -285,6 +307,7 @@ export class NamedDirectories {
   }
 
   async close(): Promise<void> {
+    await this.incoming.close();
     await this.#list?.close();
   }
 
@@ -374,6 +397,11 @@ export class NamedDirectories {
     );
   }
 
+  #identityOf({ cluster, log }: InitialIdentity): DiskIdentity {
+    const { nodeId, diskId } = this.#root.identity.current;
+    return { nodeId, diskId, log, cluster };
+  }
+
   async #openIdentity(
     id: LogId,
     names: readonly string[],
@@ -381,7 +409,6 @@ export class NamedDirectories {
     notes: string[],
   ): Promise<{ readonly identity: DiskIdentity; readonly log: NamedIdentity }> {
     const path = namedLogPath(this.#path, id);
-    const { nodeId, diskId } = this.#root.identity.current;
 
     const pair = await readRecordPair(this.#fileSystem, path, IDENTITY_FORMAT, names);
     const found = winnerOf(pair)?.value;
@@ -397,7 +424,7 @@ export class NamedDirectories {
     }
 
     const isNew = founding !== undefined && !isUsed(names);
-    const fresh = isNew ? { nodeId, diskId, ...founding } : undefined;
+    const fresh = isNew ? this.#identityOf(founding) : undefined;
     const record = await openIdentity(this.#fileSystem, pair, fresh, notes);
     await record.close();
 

@@ -4,6 +4,7 @@ import { isLogId } from "../common/log-id.ts";
 import { isCompactionName, isFetchedName } from "./compaction/manifest.ts";
 import { deflatedFrom } from "./compression/compressed-file.ts";
 import { codeOf, type FileSystem } from "./disk/file-system.ts";
+import { PART_SUFFIX, parseIncomingName } from "./disk/incoming-names.ts";
 import {
   CUT_FILE,
   directoryOf,
@@ -40,8 +41,7 @@ const FOLDERS: ReadonlyMap<string, Rule> = new Map<string, Rule>([
   [SNAPSHOT_DIRECTORY, (name) => isOfSnapshots(deflatedFrom(name) ?? name)],
   [KEYS_DIRECTORY, isOfKeyIndex],
   [REMOTE_CACHE_DIRECTORY, isBlockName],
-  // A rescue keeps the directory that it replaces under a longer name.
-  [LOGS_DIRECTORY, (name) => isLogId(name.replace(/\.replaced-\d+$/, "")) && inLogDirectory],
+  [LOGS_DIRECTORY, inLogs],
 ]);
 
 const OTHER_FILES: readonly string[] = [
@@ -89,6 +89,20 @@ export async function removeLogDirectory(fileSystem: FileSystem, path: string): 
 
   for (const file of own) await fileSystem.unlink(file);
   for (const folder of new Set(own.map(directoryOf))) await fileSystem.syncDirectory(folder);
+}
+
+function inLogs(name: string): boolean | Rule {
+  if (parseIncomingName(name) !== undefined) return withParts(inLogDirectory);
+  // A rescue keeps the directory that it replaces under a longer name.
+  return isLogId(name.replace(/\.replaced-\d+$/, "")) && inLogDirectory;
+}
+
+/** Extends a rule to the files that have arrived in part. */
+function withParts(rule: Rule): Rule {
+  return (name) => {
+    const verdict = rule(name.endsWith(PART_SUFFIX) ? name.slice(0, -PART_SUFFIX.length) : name);
+    return typeof verdict === "boolean" ? verdict : withParts(verdict);
+  };
 }
 
 function inLogDirectory(name: string): boolean | Rule {

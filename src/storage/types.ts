@@ -48,6 +48,8 @@ export interface NamedIdentity extends NamedLog {
   readonly preferred: readonly NodeId[];
   /** The log's initial settings. */
   readonly settings: Readonly<Record<string, unknown>>;
+  /** The last entry of the files with which a restored or copied log began. */
+  readonly originIndex?: number | undefined;
 }
 
 export interface ClusterIdentity {
@@ -148,6 +150,8 @@ export interface RollSettings {
   readonly segmentMs: number | undefined;
   /** The most records in a segment, unless its first batch has more. */
   readonly segmentRecords?: number | undefined;
+  /** The largest size of a segment's index. Unlike the others, each leader has its own. */
+  readonly indexBytes?: number | undefined;
 }
 
 /** One entry to be stamped by the leader. */

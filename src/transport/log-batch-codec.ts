@@ -1,5 +1,6 @@
 /** A message on the stream that named logs share. Its body is encoded as for the default log. */
 import { unreachable } from "../common/assert.ts";
+import { MAX_APPEND_ENTRIES_BYTES } from "../common/limits.ts";
 import { isLogId } from "../common/log-id.ts";
 import { accept } from "../wire/call-network.ts";
 import { raftService } from "../wire/protos.ts";
@@ -99,9 +100,14 @@ function raftContentOf(whole: PeerMessage, encoder: AppendEntriesEncoder): Conte
 
 /** Decodes a batch. It skips messages without a valid log id, and kinds that it does not know. */
 export function unpackLogBatch({ messages }: WireLogBatch): ReceivedLogMessage[] {
+  let bytes = 0;
   return messages.flatMap((wire): ReceivedLogMessage | [] => {
     if (wire.kind === "PULSE") return pulseAt(wire.wallMs ?? 0);
     if (!isLogId(wire.logId)) return [];
+
+    // Each body may have long lists. A sender ends its batch far below this size.
+    if (bytes > MAX_APPEND_ENTRIES_BYTES) return { logId: wire.logId, kind: "invalid" };
+    bytes += wire.body.length;
     try {
       return unpack(wire) ?? [];
     } catch {

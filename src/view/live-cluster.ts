@@ -23,6 +23,8 @@ const CONTACT_STEP_MS = 1000;
 /** Deadlines that differ by less count as equal, because the travel time of an answer varies. */
 const SAME_DEADLINE_MS = 5;
 
+/** A node that has refused the caller's rights is asked again after this time. */
+const REFUSED_EVERY_MS = 2000;
 /** How often the nodes are asked who the members are. */
 const FIND_EVERY_MS = 5000;
 
@@ -149,6 +151,15 @@ export class LiveCluster {
     return leaders.sort((a, b) => (b.term ?? 0) - (a.term ?? 0))[0]?.node;
   }
 
+  /** The error with which the nodes deny the caller this log, unless one of them shows it. */
+  get refusal(): LogError | undefined {
+    const nodes = [...this.#nodes.values()];
+    const isShown = nodes.some(
+      ({ node }) => this.#scene.pictures.pictureOf(node.nodeId).process === "up",
+    );
+    return isShown ? undefined : nodes.find(({ refusal }) => refusal !== undefined)?.refusal;
+  }
+
   /** Stops watching. The next `start` continues the scene. */
   stop(): void {
     this.#running?.abort();
@@ -165,6 +176,8 @@ export class LiveCluster {
 class WatchedNode {
   /** This is replaced when the node gets another address. */
   node: LiveNode;
+  /** The node's latest answer, if it was that the caller has no right to watch. */
+  refusal: LogError | undefined;
   readonly #connections: NodeConnections;
   readonly #scene: TraceScene;
   readonly #nowMs: () => number;
@@ -220,12 +233,15 @@ class WatchedNode {
           await this.#follow(signal);
         } catch (thrown) {
           if (signal.aborted) return;
+          const error = LogError.from(thrown);
+          this.refusal = error.code === "PERMISSION_DENIED" ? error : undefined;
           // A supervisor will soon know what became of the process, so only nodes without one are
           // marked.
-          if (this.#known === undefined) this.#enter("unreachable", LogError.from(thrown).message);
+          if (this.#known === undefined) this.#enter("unreachable", error.message);
         }
       }
-      await sleep(systemScheduler, LOOK_EVERY_MS);
+      const pauseMs = this.refusal === undefined ? LOOK_EVERY_MS : REFUSED_EVERY_MS;
+      await sleep(systemScheduler, pauseMs, signal).catch(() => undefined);
     }
   }
 
@@ -319,6 +335,7 @@ class WatchedNode {
     const { nodeId } = this.node;
     const nowMs = this.#nowMs();
     this.#waitingSinceMs = nowMs;
+    this.refusal = undefined;
     const { view } = status;
     const sentMs = nowMs - (view ? this.#delayOf(view) : 0);
 
@@ -478,6 +495,7 @@ function pictureOf(
       ready: view.ready,
       firstIndex: view.firstIndex,
       firstFaulty: view.firstFaulty,
+      firstUnreadable: status.corruption?.stopsLog === false ? view.firstFaulty : undefined,
       members: view.members ? membersOf(view.members) : undefined,
       segmentBytes: view.segmentBytes,
       terms: view.terms.map(({ firstIndex, term }) => [firstIndex, term]),

@@ -8,9 +8,10 @@ import {
   text as factText,
 } from "../common/text/event-text.ts";
 import { failpointText, type FiredFailpoint, offsetsText } from "../common/moment-text.ts";
-import type { EventRecord, MessageRecord } from "../common/scene/scene.ts";
+import type { AppendRecord, EventRecord, MessageRecord } from "../common/scene/scene.ts";
 import { testEventText } from "../common/scene/test-recording.ts";
-import type { SceneHistory } from "./history.ts";
+import { appendsText } from "./append-outcomes.ts";
+import type { NodeView, SceneHistory } from "./history.ts";
 import { Moment } from "./moment.ts";
 import { replacedIndexOf } from "./snapshots.ts";
 import { refusalText } from "./vote-refusals.ts";
@@ -20,6 +21,8 @@ export interface StoryItem {
   readonly timeMs: number;
   /** The nodes on which it happened, each with its own time. */
   readonly nodes: { readonly node: string; readonly timeMs: number }[];
+  /** The appends that the item counts, if it is about those that were not acknowledged. */
+  readonly appends?: AppendRecord[];
   /** The words that follow the names of the nodes, or a whole sentence if there are no nodes. */
   readonly text: string;
   /**
@@ -27,6 +30,10 @@ export interface StoryItem {
    * output of a student's code, and `work` for a delivery or a call of a tested program.
    */
   readonly tone: "plain" | "trouble" | "turn" | "printed" | "work";
+  /** True if this was done to the nodes, such as a kill. */
+  readonly isAction?: boolean;
+  /** True if the item is merged with no other, and no later event joins an item before it. */
+  readonly isAlone?: boolean;
   /** The term that begins, if the item is about a new leader. */
   readonly term?: number | undefined;
   /**
@@ -38,7 +45,7 @@ export interface StoryItem {
   readonly message?: MessageRecord | undefined;
 }
 
-/** The same event on several nodes within this time is one item. */
+/** The same event on several nodes within this time may be one item. */
 const TOGETHER_MS = 600;
 
 type Facts = Readonly<Record<string, unknown>>;
@@ -204,7 +211,7 @@ function testItemOf(
   const tone = TEST_TONES[event];
   if (tone === undefined) return undefined;
   const text = `${tone === "printed" ? "prints: " : ""}${testEventText(facts)}`;
-  const item = { timeMs, nodes: node === undefined ? [] : [{ node, timeMs }], text, tone };
+  const item = { timeMs, nodes: nodesOf(node, timeMs), text, tone, isAlone: true };
   if (event !== "lab.received") return facts["isEffect"] ? { ...item, isEffect: true } : item;
   const message = history
     .messagesBetween(timeMs, timeMs)
@@ -242,39 +249,62 @@ class RepeatedPreVotes {
 
 /** Returns the items of the story, oldest first. */
 export function storyOf(history: SceneHistory): readonly StoryItem[] {
+  const single = [...eventItems(history), ...history.appends.flatMap(appendItems)];
   const items: StoryItem[] = [];
-  const latest = new Map<string, StoryItem>();
-  const ledTerms = new Map<string | undefined, number | undefined>();
-  /** The item with the latest thing that was done to each node, such as a kill or a start. */
-  const actions = new Map<string | undefined, StoryItem>();
 
-  const tell = (item: StoryItem, node: string | undefined): StoryItem => {
-    const key = `${item.tone}${item.text}`;
-    const known = latest.get(key);
-    const isTogether = known !== undefined && item.timeMs - known.timeMs < TOGETHER_MS;
-    // An event that joined an earlier item would stand before the action that it follows.
-    const sinceMs = actions.get(node)?.timeMs ?? -Infinity;
-    if (isTogether && node !== undefined && known.timeMs >= sinceMs) {
-      if (known.nodes.every((other) => other.node !== node)) {
-        known.nodes.push({ node, timeMs: item.timeMs });
-      }
-      return known;
+  for (const item of single.sort((a, b) => a.timeMs - b.timeMs)) {
+    const known = itemToJoin(items, item);
+    if (known === undefined) items.push(item);
+    else {
+      const isNew = ({ node }: { node: string }) => known.nodes.every((one) => one.node !== node);
+      known.nodes.push(...item.nodes.filter(isNew));
+      known.appends?.push(...(item.appends ?? []));
     }
+  }
 
-    if (node !== undefined) item.nodes.push({ node, timeMs: item.timeMs });
-    items.push(item);
-    latest.set(key, item);
-    return item;
-  };
+  return [...items, ...lookups(history)].sort((a, b) => a.timeMs - b.timeMs);
+}
 
+/** Returns the recent item with the same words, unless a cause of `item` may lie in between. */
+function itemToJoin(items: readonly StoryItem[], item: StoryItem): StoryItem | undefined {
+  if (item.isAlone === true || (item.nodes.length === 0 && !item.appends)) return undefined;
+
+  for (let at = items.length - 1; at >= 0; at--) {
+    const earlier = items[at] as StoryItem;
+    if (earlier.isAlone === true || item.timeMs - earlier.timeMs >= TOGETHER_MS) break;
+    if (earlier.text === item.text && earlier.tone === item.tone) return earlier;
+    if (mustPrecede(earlier, item)) break;
+  }
+  return undefined;
+}
+
+/**
+ * Actions and elections concern all nodes, so nothing passes them. Other items keep their order if
+ * the later one is about the same node, or names it.
+ */
+function mustPrecede(earlier: StoryItem, later: StoryItem): boolean {
+  if (earlier.isAction === true || later.isAction === true || earlier.tone === "turn") return true;
+  return earlier.nodes.some(
+    ({ node }) => later.text.includes(node) || later.nodes.some((one) => one.node === node),
+  );
+}
+
+function nodesOf(node: string | undefined, timeMs: number): StoryItem["nodes"] {
+  return node === undefined ? [] : [{ node, timeMs }];
+}
+
+/** Returns one item for each event that the story shows. */
+function eventItems(history: SceneHistory): readonly StoryItem[] {
+  const items: StoryItem[] = [];
+  const ledTerms = new Map<string | undefined, number | undefined>();
   const preVotes = new RepeatedPreVotes();
   let fired: EventRecord | undefined;
+
   for (const event of history.events) {
     const { timeMs, node } = event;
     const ofTest = testItemOf(history, event);
     if (ofTest !== undefined) {
       items.push(ofTest);
-      latest.clear();
       continue;
     }
 
@@ -293,16 +323,9 @@ export function storyOf(history: SceneHistory): readonly StoryItem[] {
     const term = isTurn ? event.term : undefined;
     const isAction = event.event.startsWith("world.");
     const effect = event.facts["isEffect"] === true && { isEffect: true };
-    const item = tell({ timeMs, nodes: [], text, tone, term, ...effect }, node);
-    if (isAction) actions.set(node, item);
+    items.push({ timeMs, nodes: nodesOf(node, timeMs), text, tone, term, isAction, ...effect });
   }
-
-  const ofClients = [
-    ...unknownOutcomes(history),
-    ...resolvedOutcomes(history),
-    ...lookups(history),
-  ];
-  return [...items, ...ofClients].sort((a, b) => a.timeMs - b.timeMs);
+  return items;
 }
 
 /**
@@ -332,37 +355,22 @@ function textOf(history: SceneHistory, record: EventRecord, ledTerm: number | un
   return text !== "" && REPORTS.has(event) ? `${REPORT}${text}` : text;
 }
 
-/** Returns the items about appends whose client cannot know whether they were written. */
-function unknownOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
-  const groups: { timeMs: number; count: number }[] = [];
-  for (const { timeMs, outcome } of appends) {
-    if (outcome !== "unknown") continue;
-    const last = groups.at(-1);
-    if (last !== undefined && timeMs - last.timeMs < TOGETHER_MS) last.count++;
-    else groups.push({ timeMs, count: 1 });
-  }
-
-  return groups.map(({ timeMs, count }) => ({
-    timeMs,
-    nodes: [],
-    tone: "trouble",
-    text:
-      count === 1
-        ? "A client does not know whether its append was written"
-        : `A client does not know whether ${count} of its appends were written`,
-  }));
-}
-
-/** Returns the items about what a producer found out about appends with an unknown outcome. */
-function resolvedOutcomes({ appends }: SceneHistory): readonly StoryItem[] {
-  return appends.flatMap(({ timeMs, number, resolved }): StoryItem[] => {
-    if (resolved === undefined) return [];
+/**
+ * Returns the item about the outcome of an append, if it is worth one. A simulated program is
+ * refused all through an election, so only the failures of the user's own appends are shown.
+ */
+function appendItems(append: AppendRecord): readonly StoryItem[] {
+  const { timeMs, number, outcome, resolved, isClicked = false } = append;
+  if (resolved !== undefined) {
     const text =
       resolved === "found"
         ? `The client finds append ${number} in the log: it was written`
         : `Append ${number} was not in the log: the client has sent it again`;
-    return [{ timeMs, nodes: [], text, tone: "plain" }];
-  });
+    return [{ timeMs, nodes: [], text, tone: "plain", isAlone: true }];
+  }
+
+  if (outcome === "acknowledged" || (outcome === "failed" && !isClicked)) return [];
+  return [{ timeMs, nodes: [], appends: [append], text: appendsText([append]), tone: "trouble" }];
 }
 
 function lookups(history: SceneHistory): readonly StoryItem[] {
@@ -379,11 +387,19 @@ function lookups(history: SceneHistory): readonly StoryItem[] {
 
 /** Returns an item's words as of `nowMs`, such as `n1 and n3` and `follow n2 in term 1`. */
 export function wordsOf(
-  { nodes, text }: StoryItem,
+  { nodes, appends, text }: StoryItem,
   nowMs = Infinity,
 ): { readonly names: string; readonly text: string } {
-  const names = nodes.filter(({ timeMs }) => timeMs <= nowMs).map(({ node }) => node);
+  const hasHappened = ({ timeMs }: { readonly timeMs: number }) => timeMs <= nowMs;
+  if (appends !== undefined) return { names: "", text: appendsText(appends.filter(hasHappened)) };
+
+  const names = nodes.filter(hasHappened).map(({ node }) => node);
   return { names: joinNames(names.sort()), text: names.length > 1 ? plural(text) : text };
+}
+
+/** Returns the time of the last event that an item tells as of `nowMs`. */
+export function endOf({ timeMs, nodes, appends = [] }: StoryItem, nowMs: number): number {
+  return [...nodes, ...appends].findLast((one) => one.timeMs <= nowMs)?.timeMs ?? timeMs;
 }
 
 const PLURALS: Readonly<Record<string, string>> = {
@@ -423,13 +439,27 @@ export function headlineOf(history: SceneHistory, nowMs: number): string {
   const believers = running
     .filter((node) => node !== leader && moment.viewOf(node).role === "leader")
     .map((node) => `${node} still believes that it leads term ${moment.termOf(node)}.`);
-  return [start, ...missing, ...change, ...believers].join(" ");
+  return [start, ...unreadableOf(moment), ...missing, ...change, ...believers].join(" ");
+}
+
+/** Returns the corrupt entry without which a node cannot go on. */
+function awaitedEntryOf({ firstFaulty, firstUnreadable }: NodeView): number | undefined {
+  return firstFaulty === firstUnreadable ? undefined : firstFaulty;
+}
+
+/** Returns a sentence about the oldest corrupt entry that only readers miss, if there is one. */
+function unreadableOf(moment: Moment): readonly string[] {
+  const indexOf = (node: string) => moment.viewOf(node).firstUnreadable ?? Infinity;
+  const index = Math.min(...moment.running.map(indexOf));
+  if (index === Infinity) return [];
+  const names = joinNames(moment.running.filter((node) => indexOf(node) === index));
+  return [`Entry ${index} is corrupt on ${names}: that stops reads of it, but no appends.`];
 }
 
 /** Nodes that all lack an entry elect one leader after another, and none of them can go on. */
 function corruptEverywhere(moment: Moment): string | undefined {
   const { running } = moment;
-  const [index, ...others] = running.map((node) => moment.viewOf(node).firstFaulty);
+  const [index, ...others] = running.map((node) => awaitedEntryOf(moment.viewOf(node)));
   const isEverywhere = index !== undefined && others.every((other) => other === index);
   if (!isEverywhere || !moment.isMajority(running)) return undefined;
   return `Stopped: entry ${index} is corrupt on ${joinNames(running)}.`;
@@ -454,7 +484,7 @@ function withoutLeader(moment: Moment): string {
 }
 
 function withLeader(moment: Moment, leader: string): string {
-  const { commitIndex, firstFaulty, ready, term } = moment.viewOf(leader);
+  const { commitIndex, ready, term } = moment.viewOf(leader);
   const leads = `${leader} leads term ${term}`;
 
   const cut = moment.history.cutLinksAt(moment.timeMs);
@@ -467,7 +497,8 @@ function withLeader(moment: Moment, leader: string): string {
       : `${leads}, but reaches no majority: it can commit nothing.`;
   }
 
-  if (firstFaulty !== undefined) return `${leads}, but its entry ${firstFaulty} is corrupt.`;
+  const awaited = awaitedEntryOf(moment.viewOf(leader));
+  if (awaited !== undefined) return `${leads}, but its entry ${awaited} is corrupt.`;
   // A new leader learns what is committed only when it commits an entry of its own.
   if (ready === false) return `${leads}, and accepts no appends yet.`;
   if (commitIndex === undefined) return `${leads}.`;

@@ -1,9 +1,8 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Options } from "@grpc/proto-loader";
 import protobuf from "protobufjs/light.js";
-import { keepHiddenClass } from "../common/hidden-classes.ts";
-import { invalid } from "../common/errors.ts";
 import type { CallName, MethodOf } from "./call-network.ts";
+import { checkFields } from "./check-fields.ts";
 import type { AdminService } from "./messages/admin-messages.ts";
 import {
   decodePlainEntries,
@@ -16,13 +15,14 @@ import {
   encodePlainRequest,
   encodePlainResponse,
 } from "./codecs/append-stream.ts";
+import { encodeAnswer, isPlainRecord } from "./codecs/log-record.ts";
 import {
   decodePlainJobs,
   decodePlainOutcomes,
   encodePlainJobs,
   encodePlainOutcomes,
 } from "./codecs/work.ts";
-import type { LogService } from "./messages/log-messages.ts";
+import type { GetResponse, LogRecord, LogService } from "./messages/log-messages.ts";
 import { checked, type Method } from "./method.ts";
 import type { RaftService } from "./messages/raft-messages.ts";
 import { partFor } from "./schema-part.ts";
@@ -66,6 +66,9 @@ export function stockService(
     return () => (type ??= build().define(path.slice(0, -1)).lookupType(typeName));
   };
 
+  // A node reads the answers of its peers. Answers to clients may have longer lists.
+  const decodeResponse = file === RAFT_PROTO ? decodeChecked : decode;
+
   const calls: Record<string, MethodDefinition<object, object>> = {};
   for (const [call, method] of Object.entries((service as protobuf.IService).methods)) {
     const request = lazyType(method.requestType);
@@ -75,20 +78,13 @@ export function stockService(
       requestStream: method.requestStream === true,
       responseStream: method.responseStream === true,
       requestSerialize: (message) => encode(request(), message),
-      requestDeserialize(bytes) {
-        const message = decode(request(), bytes);
-        refuseSplitFields(request(), bytes);
-        return message;
-      },
+      requestDeserialize: (bytes) => decodeChecked(request(), bytes),
       responseSerialize: (message) => encode(response(), message),
-      responseDeserialize: (bytes) => decode(response(), bytes),
+      responseDeserialize: (bytes) => decodeResponse(response(), bytes),
     };
   }
   return calls;
 }
-
-keepHiddenClass(protobuf.Reader.create(Buffer.alloc(0)));
-keepHiddenClass(protobuf.Writer.create().uint32(0).bool(false).fork());
 
 /** `fromObject` turns the names of enums into numbers. Without it, each would be sent as 0. */
 function encode(type: protobuf.Type, message: object): Buffer {
@@ -100,34 +96,9 @@ function decode(type: protobuf.Type, bytes: Buffer): object {
   return type.toObject(type.decode(bytes), DECODING);
 }
 
-/**
- * Refuses a message in which a single embedded message, such as a batch, comes twice. In protobuf,
- * its parts count together, but protobufjs keeps only the last one.
- * @throws LogError INVALID_ARGUMENT
- */
-function refuseSplitFields(type: protobuf.Type, bytes: Uint8Array): void {
-  const reader = protobuf.Reader.create(bytes);
-  const seen: protobuf.Field[] = [];
-  while (reader.pos < reader.len) {
-    const tag = reader.uint32();
-    const field = type.fieldsById[tag >>> 3];
-    const inner = field?.resolvedType instanceof protobuf.Type ? field.resolvedType : undefined;
-    if (field === undefined || (inner === undefined && field.options?.["isBatch"] !== true)) {
-      reader.skipType(tag & 7);
-      continue;
-    }
-
-    if (seen.includes(field)) {
-      throw invalid(
-        `${type.name} has the field "${field.name}" twice`,
-        "send it once, with all its content: do not join encoded messages",
-      );
-    }
-    if (!field.repeated) seen.push(field);
-
-    const content = reader.bytes();
-    if (inner !== undefined) refuseSplitFields(inner, content);
-  }
+function decodeChecked(type: protobuf.Type, bytes: Buffer): object {
+  checkFields(type, bytes);
+  return decode(type, bytes);
 }
 
 function loadService(file: string, name: string): Record<string, Method<object, object>> {
@@ -149,11 +120,16 @@ export function logService(): LogService {
   return loadedLog;
 }
 
-/** The messages that travel for every append or job are encoded and decoded by hand. */
+/** The messages that travel for every append, read or job are encoded and decoded by hand. */
 function withPlainCodecs(service: LogService): LogService {
   const { AppendStream: method, Work: work } = service;
   return {
     ...service,
+    Read: withPlainRecords(service.Read),
+    ReadStream: withPlainRecords(service.ReadStream),
+    Tail: withPlainRecords(service.Tail),
+    Get: withPlainRecord(service.Get),
+    GetStream: withPlainRecord(service.GetStream),
     Work: {
       ...work,
       requestSerialize: (message) => encodePlainOutcomes(message) ?? work.requestSerialize(message),
@@ -172,6 +148,28 @@ function withPlainCodecs(service: LogService): LogService {
         decodePlainResponse(bytes) ?? method.responseDeserialize(bytes),
     },
   };
+}
+
+function withPlainRecords<Request, Response extends { readonly records: readonly LogRecord[] }>(
+  method: Method<Request, Response>,
+): Method<Request, Response> {
+  const { responseSerialize: stock } = method;
+  const responseSerialize = (message: Response): Buffer =>
+    message.records.length > 0 && message.records.every(isPlainRecord)
+      ? encodeAnswer(message.records, stock({ ...message, records: [] }))
+      : stock(message);
+  return { ...method, responseSerialize };
+}
+
+function withPlainRecord<Request>(
+  method: Method<Request, GetResponse>,
+): Method<Request, GetResponse> {
+  const { responseSerialize: stock } = method;
+  const responseSerialize = (message: GetResponse): Buffer =>
+    message.record !== null && isPlainRecord(message.record)
+      ? encodeAnswer([message.record], stock({ ...message, record: null }))
+      : stock(message);
+  return { ...method, responseSerialize };
 }
 
 /** Returns the `Admin` service, which operators call. Its schema is parsed on first use. */

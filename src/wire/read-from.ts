@@ -72,6 +72,9 @@ export function endWaitMs(endMs: number, nowMs: number): number {
 /** A Unix time below this is read as seconds. As milliseconds it would be in early 1970. */
 const LEAST_MS = 1e10;
 
+/** Matches an offset as the web UI prints it. As a Unix time, it would be before 2001. */
+export const MARKED_OFFSET = /^@[1-9]\d{0,8}$/;
+
 /**
  * Reads `start`, `end`, `N`, `-N`, `@time` (ISO, or a Unix time in s or ms).
  * @returns undefined when the text is none of them

@@ -3,6 +3,7 @@ import type * as library from "@opentelemetry/api";
 import type { Attributes, Context, Span, Tracer } from "@opentelemetry/api";
 import type { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { partitionOf } from "../common/partition-name.ts";
 
 /** All copies of version 1 of the library keep the registered SDK in this global. */
 const REGISTRY = Symbol.for("opentelemetry.js.api.1");
@@ -19,9 +20,12 @@ export function traceWith(imported: typeof library): void {
   loaded = imported;
 }
 
-/** The span kind for each role that a process has in an append: client, leader or follower. */
+/**
+ * The span kind for each role that a process has in an append: client, leader or follower. The
+ * first would be `PRODUCER` only if its context were stored in the records, for their readers.
+ */
 const KINDS = {
-  append: "PRODUCER",
+  append: "CLIENT",
   "balsa.append": "SERVER",
   "balsa.replicate": "SERVER",
 } as const;
@@ -76,8 +80,11 @@ export class AppendSpan {
 export function startAppend(recordCount: number, log: string): AppendSpan | undefined {
   const tracer = registeredTracer();
   if (tracer === undefined) return undefined;
-  const attributes = { ...destination(log), "messaging.batch.message_count": recordCount };
-  return start(tracer, "append", attributes, api().context.active());
+  const attributes = {
+    "messaging.operation.type": "send",
+    ...(recordCount > 1 && { "messaging.batch.message_count": recordCount }),
+  };
+  return start(tracer, "append", log, attributes, api().context.active());
 }
 
 /** Starts a node's span for an append, if both the append and this process are traced. */
@@ -92,22 +99,32 @@ export function continueAppend(
   if (tracer === undefined) return undefined;
   const parent = parentContext(traceparent);
   if (parent === undefined) return undefined;
-  return start(tracer, name, { ...destination(log), "balsa.node.id": nodeId }, parent);
+  return start(tracer, name, log, { "balsa.node.id": nodeId }, parent);
 }
 
-function destination(log: string): Attributes {
-  return { "messaging.system": "balsa", "messaging.destination.name": log };
-}
-
-/** Starts a span. If it is not sampled, this returns undefined, so that nothing is sent or kept. */
+/**
+ * Starts a span that is named by OpenTelemetry's conventions for messaging. If it is not sampled,
+ * this returns undefined, so that nothing is sent or kept.
+ */
 function start(
   tracer: Tracer,
-  name: keyof typeof KINDS,
-  attributes: Attributes,
+  operation: keyof typeof KINDS,
+  log: string,
+  details: Attributes,
   parent: Context,
 ): AppendSpan | undefined {
+  const { topic, partition } = partitionOf(log);
+  const attributes = {
+    "messaging.system": "balsa",
+    "messaging.operation.name": operation,
+    "messaging.destination.name": topic,
+    "messaging.destination.partition.id": String(partition),
+    ...details,
+  };
+
   const { SpanKind, TraceFlags } = api();
-  const span = tracer.startSpan(name, { kind: SpanKind[KINDS[name]], attributes }, parent);
+  const kind = SpanKind[KINDS[operation]];
+  const span = tracer.startSpan(`${operation} ${topic}`, { kind, attributes }, parent);
   const sampled = (span.spanContext().traceFlags & TraceFlags.SAMPLED) !== 0;
   return sampled ? new AppendSpan(span) : undefined;
 }

@@ -77,7 +77,7 @@ describe("balsa append --wait", () => {
 });
 
 describe("balsa append without a leader", () => {
-  it("reads its input without a long wait for the settings", async () => {
+  it("reads its input without waiting for one", async () => {
     await using cluster = await ProcessCluster.start();
     const env = { BALSA_ENDPOINTS: cluster.endpoints.join() };
     expect(await balsa(["log", "create", "named"], { env })).toMatchObject({ code: 0 });

@@ -143,6 +143,25 @@ it("reports a group without a member, with its own lag and age", () => {
   ]);
 });
 
+it("warns of a group that has stood still for ten minutes, and names its partition", () => {
+  const after = (seconds: number) => {
+    const labels = '{id="1",group="mail",topic="a"}';
+    const n1 = `balsa_group_lag${labels} 3\nbalsa_group_stalled_seconds${labels} ${seconds}`;
+    const seen = cluster({ metrics: { n1 } });
+    const named = ["a", "a@1"].map((name) => ({ ...seen, name }));
+    return judge({ ...seen, named }).found.filter(({ level }) => level !== "ok");
+  };
+  expect(after(599)).toEqual([]);
+  // A consumer that commits once an hour is correct.
+  expect(after(3600).filter(isFault)).toEqual([]);
+  expect(after(600)).toMatchObject([
+    {
+      what: "log a: the Kafka group mail has stood still for 10m0s, with a lag of 3 records",
+      fix: expect.stringMatching(/group list --log a`.*group seek mail .* --log a@0`/),
+    },
+  ]);
+});
+
 it.each([
   ["", []],
   ['balsa_group_lost_records{id="1"} 2', ["groups"]],

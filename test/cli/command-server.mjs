@@ -25,10 +25,10 @@ for (const name of ["setTimeout", "setInterval"]) {
 /** A process remembers the ports of a Procfile, and tests change all but that of the checkout. */
 const FIXED_PROCFILE = fileURLToPath(new URL("../../Procfile", import.meta.url));
 let isSpent = false;
-fs.readFileSync = new Proxy(fs.readFileSync, {
-  apply(read, self, args) {
+fs.openSync = new Proxy(fs.openSync, {
+  apply(open, self, args) {
     isSpent ||= basename(String(args[0])) === "Procfile" && args[0] !== FIXED_PROCFILE;
-    return Reflect.apply(read, self, args);
+    return Reflect.apply(open, self, args);
   },
 });
 syncBuiltinESMExports();

@@ -71,6 +71,43 @@ describe("a group", () => {
   });
 });
 
+describe("a group that reads one log and is stored in another", () => {
+  const seek = (...words: string[]) => node.balsa(["group", "seek", "p", "--log=bills", ...words]);
+  const listed = async (...words: string[]): Promise<unknown> =>
+    JSON.parse(await stdoutOf("group", "list", "--json", ...words));
+
+  it("is listed for both logs, and without a log", async () => {
+    for (const log of ["orders", "bills"]) await stdoutOf("log", "create", log);
+    await stdoutOf("append", "--log", "orders", "a", "b", "c");
+    await seek("--create", "--source", "orders", "--to", "1");
+
+    const group = { name: "p", log: "bills", source: "orders", lag: 2 };
+    for (const log of ["orders", "bills"]) {
+      expect(await listed("--log", log)).toMatchObject([group]);
+    }
+    expect(await listed()).toMatchObject([{ name: "audit", log: "default" }, group]);
+  });
+
+  it("is not moved by a dry run, and each seek says what it changes", async () => {
+    expect((await seek("--to", "end", "--dry-run")).stderr).toBe(
+      "p would continue at offset 3 instead of 1, and skip 2 records\n",
+    );
+    const { stderr, stdout } = await seek("--to", "start", "--json");
+    expect(stderr).toBe("p continues at offset 0 instead of 1, and repeats 1 record\n");
+    expect(JSON.parse(stdout.toString())).toMatchObject([{ previousOffset: 1, repeated: 1 }]);
+    expect(await seek("--to", "0", "--source", "default", "--dry-run")).toMatchObject({ code: 3 });
+    const misspelled = await node.balsa(["group", "seek", "q", "--to", "0", "--dry-run"]);
+    expect(misspelled).toMatchObject({ code: 3, stderr: expect.stringContaining("--create") });
+  });
+});
+
+it("says that the records of an export get new times, but not of other JSON", async () => {
+  const input = await stdoutOf("tail", "--log", "orders", "-e", "-w", "ndjson");
+  const append = ["append", "-J", "--log", "bills"];
+  expect((await node.balsa(append, { input })).stderr).toMatch(/new times.*`balsa log copy/);
+  expect((await node.balsa(append, { input: '{"value":"a"}' })).stderr).not.toContain("warning");
+});
+
 describe("records that a trim deleted before a group read them", () => {
   it.each([
     ["its own log", "events", []],

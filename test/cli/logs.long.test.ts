@@ -86,7 +86,7 @@ describe("The commands", () => {
     await run("log delete plain --yes");
   });
 
-  it("cut the input of append to segment.records, if they may read the settings", async () => {
+  it("cut the input of append where segment.records ends a segment", async () => {
     await run("log create shop-short segment.records=100");
     const token = join(directory, "feeder");
     writeFileSync(token, "feeder");
@@ -99,21 +99,23 @@ describe("The commands", () => {
       });
     };
 
+    await append(["a", "b", "c"]);
     await append([]);
     await append([], { BALSA_TOKEN_FILE: token });
-    await append(["--expect-next-offset", "2000"]);
+    // A condition keeps its batch whole.
+    await append(["--expect-next-offset", "2003"]);
 
     await using client = await connect({ endpoints: cluster.endpoints });
     const segments = await eventually("the node has all records", async () => {
       const { segments: all } = await client.log("shop-short").admin.segments();
-      return all.at(-1)?.nextOffset === 3000 && all;
+      return all.at(-1)?.nextOffset === 3003 && all;
     });
     const sizes = segments.map(({ baseOffset, nextOffset }) => nextOffset - baseOffset);
-    expect(sizes).toEqual([...Array<number>(10).fill(100), 1000, 1000]);
+    expect(sizes).toEqual([...Array<number>(20).fill(100), 3, 1000]);
     await run("log delete shop-short --yes");
   });
 
-  it("keep the values on the command line of append in one batch", async () => {
+  it("cut the values on the command line of append too", async () => {
     await run("log create whole segment.records=2");
 
     expect(await run("append --log whole a b c")).toMatchObject({ code: 0 });
@@ -123,7 +125,7 @@ describe("The commands", () => {
       const { segments: all } = await client.log("whole").admin.segments();
       return all.at(-1)?.nextOffset === 3 && all;
     });
-    expect(segments.map(({ baseOffset }) => baseOffset)).toEqual([0]);
+    expect(segments.map(({ baseOffset }) => baseOffset)).toEqual([0, 2]);
     await run("log delete whole --yes");
   });
 
@@ -188,6 +190,24 @@ describe("The commands", () => {
 const urlOf = (nodeId: string, path: string) => `http://${cluster.node(nodeId).http}${path}`;
 
 describe("HTTP", () => {
+  it("cuts a request at segment.records only if it is larger than one batch", async () => {
+    await using client = await connect({ endpoints: cluster.endpoints });
+    const log = await client.logs.create("counted", { segmentRecords: 4000 });
+
+    for (const count of [10_000, 10_001]) {
+      const request = { method: "POST", body: "x\n".repeat(count) };
+      const url = urlOf("n1", "/logs/counted/records");
+      await eventually("an append", async () => (await fetch(url, request)).ok);
+    }
+
+    const segments = await eventually("the node has all records", async () => {
+      const { segments: all } = await log.admin.segments();
+      return all.at(-1)?.nextOffset === 20_001 && all;
+    });
+    expect(segments.map(({ baseOffset }) => baseOffset)).toEqual([0, 10_000, 14_000, 18_000]);
+    await client.logs.delete("counted");
+  });
+
   it("appends to a log through any node, and reads it", async () => {
     for (const body of cluster.nodeIds) {
       const url = urlOf(body, "/logs/web/records");

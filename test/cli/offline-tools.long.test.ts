@@ -116,6 +116,20 @@ describe("dump --hexdump", () => {
     }
   });
 
+  it("prints the entries of an index without -x, with the places of their frames", async () => {
+    const items = async (file: string) => {
+      const { stdout } = await balsa(["dump", join(log, file), "-w", "json"]);
+      return JSON.parse(stdout.toString()) as Record<string, unknown>[];
+    };
+    const frames = await items(sealed);
+
+    expect(await items(sealed.replace(".log", ".index"))).toMatchObject(
+      frames.map(({ baseOffset: offset, index, length, position }) => {
+        return { kind: "index entry", index, length, offset, position };
+      }),
+    );
+  });
+
   it("ends a sealed segment with its footer", async () => {
     const found = await structures(join(log, sealed));
     expect(found[0]).toMatchObject({ kind: "frame", position: 0, index: 1 });

@@ -57,7 +57,7 @@ describe("a log with partitions, whose name begins with a dash", () => {
   it("gets advice about lost records that moves the group only in that partition", async () => {
     await run("segments trim --log=-t@2 --before-offset 1 --yes");
     const [, advice = ""] = /`balsa (group seek [^`]+)`/.exec(await run("group list")) ?? [];
-    expect(await run(advice)).toBe("g continues at offset 1 of -t@2\n");
+    expect(await run(advice)).toBe("g continues at offset 1 of -t@2 instead of 0\n");
   });
 
   it("says when a command uses only partition 0, unless the command names it", async () => {
@@ -68,8 +68,21 @@ describe("a log with partitions, whose name begins with a dash", () => {
 
   it("names the partitions in which a Kafka group has no position", async () => {
     const moved = await run("group seek h --create --kafka --log=-t@0 --to 0");
-    expect(moved).toBe("h continues at offset 0 of -t@0\n");
+    expect(moved).toBe("h continues at offset 0 of -t@0, as its first position\n");
     expect(await run("group list --log=-t")).toContain("h has no position in -t@1, -t@2, so");
+  });
+
+  it("gets hints for partition 0 with commands that work", async () => {
+    await run("group seek own --create --log=-t@0 --to 0");
+    await run("segments trim --log=-t@0 --before-offset 1 --yes");
+    const adviceIn = (text: string) => /`balsa (group seek own [^`]+)`/.exec(text)?.[1] ?? "";
+    const advice = adviceIn(await run("group list"));
+    expect(adviceIn(await run("check", 5))).toBe(advice);
+    expect(await run(advice)).toBe("own continues at offset 1 instead of 0\n");
+
+    const [, list = ""] =
+      /`balsa ([^`]+)`/.exec(await run("producer delete x --log=-t@0", 3)) ?? [];
+    expect(list).toBe("producer list --log=-t@0");
   });
 
   it("loses a deleted key in every partition", async () => {

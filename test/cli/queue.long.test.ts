@@ -228,7 +228,8 @@ describe("an operator", () => {
       stdout: "sent 1 dead letter of q back to the log hooks\n",
       stderr: expect.stringContaining("`balsa queue resume q --log hooks`"),
     });
-    expect((await run("queue list --log letters")).stderr).toMatch(/has no queues, but .*hooks/);
+    expect(await stdoutOf("queue list --log letters --json")).toBe("[]\n");
+    expect(await stdoutOf("queue list")).toMatch(/ LOG\n(.*\n)*q .* hooks\n/);
     await stdoutOf("log delete hooks --yes");
   });
 

@@ -74,7 +74,7 @@ export class RunningBalsa {
   }
 }
 
-/** These commands start processes or threads, or set flags of V8. */
+/** These commands start processes or threads. */
 const NEED_OWN_PROCESS = /^(start|cluster up|chaos|sim|lesson|view|maelstrom|queue work)\b/;
 
 /** Node and the libraries read their variables only once, but Balsa reads its own each time. */

@@ -107,6 +107,12 @@ describe("the page of a running cluster", () => {
     const structures = (await answer.json()) as readonly StructurePicture[];
     expect(structures[0]).toMatchObject({ kind: "frame", index });
 
+    // A picture of the past offers to start a node that runs by now.
+    const processes = () => cluster.file().nodes.map(({ process }) => process?.pid);
+    const before = processes();
+    expect((await page.post("act", { verb: "start", node: leader })).status).toBe(200);
+    expect(processes()).toEqual(before);
+
     expect((await page.post("act", { verb: "kill", node: leader })).status).toBe(200);
     await eventually("the killed node", () => page.now(leader)?.process === "down");
     await eventually("another leader", () => page.leader !== undefined && page.leader !== leader);

@@ -49,11 +49,30 @@ async function readersOf(get: () => Promise<unknown>): Promise<readonly string[]
 }
 
 describe("consecutive linearizable gets", () => {
-  it("go to the leader, but local gets and concurrent gets do not", async () => {
+  it("go to the leader, but local gets and those that find no free stream do not", async () => {
     expect(await readersOf(() => view.get("k"))).toEqual(["n1"]);
     expect(await readersOf(() => view.get("k", { consistency: "local" }))).toEqual(["n2"]);
     const both = () => Promise.all([view.get("k"), view.get("k")]);
     expect(await readersOf(both)).toEqual(["n1", "n2"]);
+  });
+
+  it("get up to 16 streams if they overlap, and a slow one holds up no other", async () => {
+    const many = (length: number) => Promise.all(Array.from({ length }, () => view.get("k")));
+    await readersOf(() => view.get("k"));
+    const readsOfGet = leader.reads.length;
+    while (leader.reads.length < 16 * readsOfGet) await readersOf(() => many(20));
+    await readersOf(() => many(20));
+    expect(cluster.nodes.map(({ reads }) => reads.length / readsOfGet)).toEqual([16, 4]);
+
+    const asked = deferred<void>();
+    const answer = deferred<void>();
+    leader.keysAsked = () => (asked.resolve(), answer.promise);
+    const slow = view.get("k");
+    await asked.promise;
+    leader.keysAsked = async () => {};
+    expect(await readersOf(() => many(15))).toEqual(["n1"]);
+    answer.resolve();
+    expect(await slow).toBe("v");
   });
 
   it("go to another node when the leader fails, and then avoid that leader", async () => {

@@ -1,10 +1,15 @@
 import { describe, expect, it } from "vitest";
-import { printGroup } from "../../src/client/groups/print-group.ts";
+import { printGroup, type RecordOutput } from "../../src/client/groups/print-group.ts";
 import { codecs, type Log } from "../../src/client/index.ts";
 import { byTier } from "../support/seed.ts";
 import { killed, startFaultRig } from "./fault-rig.ts";
 
 type Loop = (log: Log, handle: (offset: number) => Promise<void>) => Promise<void>;
+
+/** Returns an output to which each record is a write of its own, as a large record is. */
+function outputTo(handle: Parameters<Loop>[1]): RecordOutput {
+  return { maxBytes: 0, write: ([record]) => handle(record?.offset ?? -1) };
+}
 
 const LOOPS = {
   async records(log, handle) {
@@ -22,7 +27,7 @@ const LOOPS = {
     });
     for await (const _ of group);
   },
-  "tail --group": (log, handle) => printGroup(log, "g", { write: ({ offset }) => handle(offset) }),
+  "tail --group": (log, handle) => printGroup(log, "g", outputTo(handle)),
 } satisfies Record<string, Loop>;
 
 const WORK_MS = 100;
@@ -126,8 +131,7 @@ describe('A new group with from: "end"', () => {
 });
 
 describe('A running consumer with from: "end" that is deleted', () => {
-  const fromEnd: Loop = (log, handle) =>
-    printGroup(log, "g", { write: ({ offset }) => handle(offset) }, { from: "end" });
+  const fromEnd: Loop = (log, handle) => printGroup(log, "g", outputTo(handle), { from: "end" });
 
   it.each(["orders", "orders@1"])("repeats no record of %s", async (name) => {
     const { append, cluster, handled, log, reached, simulation } = await start(fromEnd, 20, name);

@@ -26,7 +26,8 @@ describe("one client", () => {
     const producer = client.producer();
     await producer.append({ value: "a" });
     await producer.close();
-    const from = { offset: 0 };
+    // A tail from an offset would get its first records without a stream.
+    const from = "start";
     for (let round = 0; round < 20; round++) {
       await Promise.all(times(307, () => first(client.tail({ from }))));
     }

@@ -58,6 +58,29 @@ describe("Beside a worker that throws at once", () => {
   });
 });
 
+it("slows no worker down if every job fails once, except one that fails retries too", async () => {
+  const { bills, cluster, order, start, written } = await startRig({ nodes: 1 });
+  const options = { concurrency: 32, retryDelayMs: 0 };
+  const finished = [0, 0, 0];
+  start(fail, options);
+  for (const at of finished.keys()) {
+    start(async (job) => {
+      await cluster.sleep(10);
+      if (job.attempt === 1) return fail();
+      finished[at]++;
+      return bill(job);
+    }, options);
+  }
+  await cluster.sleep(1000);
+
+  await order(numbered(900));
+  await written(900);
+
+  expect(Math.min(...finished)).toBeGreaterThan(150);
+  const { workers } = await bills.admin.describeQueue("billing");
+  expect(workers?.filter(({ failing }) => failing)).toHaveLength(1);
+});
+
 it("calls no worker failing after an outage that has made all of them fail", async () => {
   const { bills, cluster, order, start, written } = await startRig({ nodes: 1 });
   let isDown = true;

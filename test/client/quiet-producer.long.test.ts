@@ -1,6 +1,4 @@
 import { setImmediate } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { killed, startFaultRig } from "./fault-rig.ts";
 
@@ -65,10 +63,9 @@ describe("A producer that has been quiet", () => {
     };
     const dropped = [new WeakRef(client.producer()), await use(), await use("named")];
     await simulation.runFor(10_000);
-    setFlagsFromString("--expose-gc");
     // Until the end of a task, V8 keeps what a new WeakRef refers to.
     await setImmediate();
-    (runInNewContext("gc") as () => void)();
+    gc?.();
     expect(dropped.map((one) => one.deref() === undefined)).toEqual([true, true, true]);
     await cluster.result(client.close());
   });

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
 import { backgroundScheduler, systemClock } from "../../src/common/system-ports.ts";
+import type { From } from "../../src/client/reading/read-options.ts";
 import { type Client, connect } from "../../src/index.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
@@ -63,6 +64,25 @@ describe.each(["read", "tail"])("the node reads only the batches that a %s needs
       Array.from({ length: count }, (_, at) => offset + at),
     );
     expect(batchesRead.reduce((sum, one) => sum + one)).toBe(batches);
+  });
+});
+
+describe("a loop over a tail without an end", () => {
+  async function offsetsOf(from: From, count: number): Promise<number[]> {
+    const offsets: number[] = [];
+    for await (const { offset } of client.tail({ from })) if (offsets.push(offset) === count) break;
+    return offsets;
+  }
+
+  it("makes the node read one batch if it ends after a few records", async () => {
+    expect(await offsetsOf({ offset: 45 }, 3)).toEqual([45, 46, 47]);
+    expect(await offsetsOf({ timestamp: 0 }, 3)).toEqual([0, 1, 2]);
+    expect(batchesRead).toEqual([1, 1]);
+  });
+
+  it("gets each record once if it goes on", async () => {
+    const rest = Array.from({ length: 155 }, (_, at) => 45 + at);
+    expect(await offsetsOf({ offset: 45 }, rest.length)).toEqual(rest);
   });
 });
 

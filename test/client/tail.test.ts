@@ -394,7 +394,8 @@ describe("Tail", () => {
     const offsets: number[] = [];
     const reading = (async () => {
       for await (const { offset } of tail) {
-        if (offset === 0) {
+        // The stream opens when the loop asks for more than its first page.
+        if (offset === 1) {
           await until(() => n1.waiting > 0);
           n1.logStartOffset = 130;
           for (let i = 100; i < 140; i++) await append(`${i}`);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { controlText, resultsText } from "../../src/common/entry-text.ts";
+import { controlText, jobErrorsIn, resultsText } from "../../src/common/entry-text.ts";
 import { FIRST_NAMED_ID, QUEUE_ID_BASE } from "../../src/common/frame.ts";
 import { type Control, encodeControl } from "../../src/statemachine/control.ts";
 
@@ -19,6 +19,24 @@ describe("The text of an entry", () => {
       give: [{ holder, offsets: [4, 5] }],
     });
     expect(text).toBe("deal, queue 2: 2 finished, 1 released, 3 opened, 2 given, next 7");
+  });
+
+  it("gives the errors of jobs to a caller who asks for them", () => {
+    const release = [undefined, "no flat at 12 Elm Street", { sealed: "AAAA" }].map(
+      (error, offset) => ({
+        offset,
+        error,
+        step: "run" as const,
+        delayMs: 0,
+        failures: 1,
+        crashes: 0,
+      }),
+    );
+    const deal = { id: 2, close: {}, release, open: [], next: 3, give: [] };
+    expect(jobErrorsIn(encodeControl({ control: "deal", ...deal }))).toEqual([
+      { job: 1, error: "no flat at 12 Elm Street" },
+      { job: 2, error: "(encrypted)" },
+    ]);
   });
 
   it("says that a Kafka group is opened, and does not show its name", () => {

@@ -3,6 +3,8 @@ import { readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import type { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { OLDEST_RUNNING_VERSION } from "../../src/common/cluster-version.ts";
+import { exactName } from "../../src/common/partition-name.ts";
+import { topicOf } from "../../src/common/topics.ts";
 import * as present from "../../src/index.ts";
 import { balsa } from "../cli/run-balsa.ts";
 import { BilledOrders } from "../support/billed-orders.ts";
@@ -36,9 +38,11 @@ const CLUSTERS = RELEASES.flatMap((release) =>
   clustersOf(release).map((cluster) => ({ ...release, release, cluster })),
 );
 
-/** The first tier opens a node of each cluster version and of the last release. */
-const WITH_ONE_NODE = RELEASES.filter(
-  (one, at) => one === LAST_RELEASE || one.clusterVersion !== RELEASES[at - 1]?.clusterVersion,
+/** The first tier opens a node of each cluster version, and of the last release for its version. */
+const WITH_ONE_NODE = RELEASES.filter(({ clusterVersion, commit }, at) =>
+  clusterVersion === LAST_RELEASE.clusterVersion
+    ? commit === LAST_RELEASE.commit
+    : clusterVersion !== RELEASES[at - 1]?.clusterVersion,
 ).map(({ commit }) => commit);
 const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4"];
 /** The first tier restores a backup of each format, and one of the last release. */
@@ -89,11 +93,28 @@ describe("the backup of a release", () => {
     await start(nodes);
     await opensWhole(nodes, release, afterRestore(backedUp));
     await goesOn(nodes, release, { rounds: 1, dueTimes: dueTimes.slice(0, 1) });
+    if (has(release, "logs")) await restoresSingleLogs(nodes, backups, backedUp);
 
     await stopHealthy(nodes);
     await verifyData(nodes, "--remote-storage-location", sample.path(cluster.name, "store"));
   });
 });
+
+/** Restores logs of the backup once more, into the running cluster and under new names. */
+async function restoresSingleLogs(nodes: ProcessCluster, backups: string, expected: Contents) {
+  await using client = await connectTo(nodes);
+  await client.admin.upgrade();
+
+  const names = Object.keys(expected).filter((name) => name !== "default");
+  const topics = names.filter((name) => !name.includes("@"));
+  for (const topic of byTier(["orders"], topics)) {
+    await balsaAt(nodes, "restore", backups, `--log=${topic}`, `--as=again-${topic}`);
+    for (const name of names.filter((one) => topicOf(one) === topic)) {
+      const records = await recordsOf(client.log(exactName(`again-${name}`)), present);
+      expect(records, name).toMatchObject(expected[name]?.records ?? []);
+    }
+  }
+}
 
 /** A restore cuts off the old workers: each queue gets a new id, and its running jobs wait. */
 function afterRestore(contents: Contents): Contents {

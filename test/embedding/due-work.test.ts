@@ -250,7 +250,17 @@ describe.each([A_YEAR, TEN_YEARS, -TEN_YEARS])(
       const options = { settings: { cleanupPolicy: "compact", ...settings } } as const;
       await runOn(0, options, (log) => log.producer().append({ key: "gone", value: null }));
 
-      for (const day of [1, 2, 2 + off, 3, 4]) await appendOn(day, options);
+      for (const day of [1, 2]) await appendOn(day, options);
+      const start = vi.spyOn(Replica.prototype, "start");
+      await runOn(2 + off, options, async (log) => {
+        // A run on a slow machine lives to see a periodic check.
+        await log.producer().append({ key: "day", value: "wrong" });
+        (start.mock.contexts.at(-1) as Replica).check();
+        await expect
+          .poll(() => (start.mock.contexts.at(-1) as Replica).dueWork.isOrdering())
+          .toBe(false);
+      });
+      for (const day of [3, 4]) await appendOn(day, options);
 
       expect(await runOn(5, options, valuesOf)).toContain("null");
     });

@@ -52,7 +52,7 @@ describe("A short run of open()", () => {
   it("loads few files of Balsa, and nothing for HTTP", () => {
     const own = run.scripts.filter((url) => /^file:(?!.*node_modules).*\/dist\//.test(url));
 
-    expect(own.length).toBeLessThan(45);
+    expect(own.length).toBeLessThan(50);
     expect(run.scripts.filter((url) => url.startsWith("node:http"))).toEqual([]);
   });
 

@@ -94,7 +94,7 @@ describe("The headers of a printed record", () => {
   it("follow a change of the field headers", () => {
     const json = printed(stored);
     const changed = { ...json, headers: { ...json.headers, tag: "c" } };
-    expect(copied(changed)).toEqual([stored[0], { name: "tag", value: Buffer.from("c") }]);
+    expect(copied(changed)).toEqual([stored[0], { name: "tag", value: "c" }]);
   });
 
   it("need no further field if they are plain text", () => {

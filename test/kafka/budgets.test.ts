@@ -12,6 +12,7 @@ import { MessageSplitter } from "../../src/kafka/message-splitter.ts";
 import { encodeResponse, MAX_ANSWER_BYTES } from "../../src/kafka/protocol/api.ts";
 import { API_VERSIONS, METADATA } from "../../src/kafka/protocol/connect.ts";
 import { FETCH, PRODUCE } from "../../src/kafka/protocol/data.ts";
+import { MAX_RECORD_HEADERS } from "../../src/common/limits.ts";
 import { MAX_BATCH_HEADERS } from "../../src/kafka/records/records.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../src/kafka/protocol/fields.ts";
 import { PendingAppends } from "../../src/service/pending-appends.ts";
@@ -261,13 +262,14 @@ describe("a request", () => {
     expect(() => encodeResponse(FETCH, 4, 0, { topics })).toThrow("too large");
   });
 
-  it("is refused if its batch has too many headers", async () => {
+  it("is refused if its batch or a record has too many headers", async () => {
     const cluster = await KafkaCluster.start();
     const caller = cluster.connect(await cluster.leaderOf());
     const write = (count: number) =>
       cluster.result(produce(caller, batchAround(bodyWithHeaders(count), 1)));
     expect(await write(MAX_BATCH_HEADERS + 1)).toBe("MESSAGE_TOO_LARGE");
-    expect(await write(3)).toBe(0);
+    expect(await write(MAX_RECORD_HEADERS + 1)).toBe("MESSAGE_TOO_LARGE");
+    expect(await write(MAX_RECORD_HEADERS)).toBe(0);
   });
 
   it("is written after its connection has closed only if it expects no answer", async () => {

@@ -58,8 +58,67 @@ describe("the metrics of a group", () => {
     await cluster.result(replica.cursors.seek("billing", Offset(0)));
     const locate = vi.spyOn(replica.reader, "locate").mockReturnValue(new Promise(() => {}));
     await gauges();
-    expect(await gauges()).toEqual({ lag: 3, lost_records: 0, members: 0, unattended: 0 });
+    expect(await gauges()).toEqual({
+      lag: 3,
+      lost_records: 0,
+      members: 0,
+      stalled_seconds: 0,
+      unattended: 0,
+    });
     expect(locate).toHaveBeenCalledOnce();
+  });
+});
+
+describe("the stall of a group", () => {
+  const member = { leaseMs: 3_600_000, epoch: 0, first: Offset(3), activated() {}, ended() {} };
+
+  it("begins when a record waits, goes on over restarts, and ends with a commit", async () => {
+    const { cluster, gauges, replica, wait } = await started();
+    const stalled = async () => Math.round(((await gauges())["stalled_seconds"] ?? NaN) / 15);
+    const place = replica.cursors.join("billing", member);
+    await wait(30_000);
+    await cluster.fill(2);
+    expect(await stalled()).toBe(0);
+    await wait(15_000);
+    expect(await stalled()).toBe(1);
+
+    place.leave();
+    await wait(15_000);
+    replica.cursors.join("billing", member);
+    await wait(15_000);
+    expect(await stalled()).toBe(3);
+
+    const { epoch, id } = replica.cursors.find("group", "billing") ?? expect.unreachable();
+    await cluster.result(replica.cursors.move(id, epoch, Offset(4)));
+    expect(await gauges()).toMatchObject({ lag: 1, stalled_seconds: 0 });
+  });
+
+  it("counts neither the time without a member, nor that under an earlier leader", async () => {
+    const { cluster, gauges, replica, wait } = await started();
+    await cluster.result(replica.cursors.seek("billing", Offset(0)));
+    await wait(15_000);
+    replica.cursors.join("billing", member);
+    expect(await gauges()).toMatchObject({ lag: 3, stalled_seconds: 0 });
+
+    await wait(15_000);
+    await cluster.result(replica.transfer.request(undefined));
+    const next = await cluster.leader();
+    next.defaultLog.replica().cursors.join("billing", member);
+    expect(await gauges(next)).toMatchObject({ lag: 3, stalled_seconds: 0 });
+  });
+
+  it("counts for a Kafka group from the join, also if it commits the same offset", async () => {
+    const { cluster, gauges, member: kafka, wait } = await started();
+    await cluster.result(kafka.commit({ default: 1 }));
+    await wait(30_000);
+    await cluster.result(kafka.join(["default"]));
+    expect(await gauges()).toMatchObject({ members: 1, stalled_seconds: 0 });
+
+    for (let beat = 0; beat < 5; beat++) {
+      await wait(3000);
+      await cluster.result(kafka.commit({ default: 1 }));
+    }
+    expect((await gauges())["stalled_seconds"]).toBeCloseTo(15, -1);
   });
 });
 

@@ -110,7 +110,12 @@ describe("compaction on worker threads", () => {
     for (const name of names) await open(name);
     const [segment] = source.segments;
     const pathIn = (name: string) => `${data}/${name}/log/${segment?.file}`;
-    const limits = { blockBytes: 1 << 16, keepFreeBytes: 0, bytesPerSecond: 0 };
+    const limits = {
+      codec: "lz4" as const,
+      blockBytes: 1 << 16,
+      keepFreeBytes: 0,
+      bytesPerSecond: 0,
+    };
     const results = await Promise.all(
       names.map((name) => workers.compress({ path: pathIn(name), ...limits })),
     );

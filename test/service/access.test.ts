@@ -73,7 +73,7 @@ const EXPECTED: Readonly<Record<string, readonly string[]>> = {
   ],
   admin: [
     ..."ChangeSettings Trim TriggerSnapshot Roll Upgrade CreateLog DeleteLog".split(" "),
-    "AddPartitions",
+    ..."AddPartitions ReceiveLog WriteFile PublishLog".split(" "),
     ..."ChangeMember TransferLeadership PreferLeaders ReadFile ForgetName".split(" "),
     ..."RetryJobs DropJobs ChangeQueue DeleteQueue".split(" "),
   ],

@@ -46,7 +46,7 @@ describe("A scrape of a node with many groups", () => {
 
     expect(lookups.calls.all).toBe(GROUPS);
     expect(lookups.calls.most).toBeLessThanOrEqual(STEPS_PER_TURN / 5);
-    expect(samples.calls.all).toBe(3 * GROUPS);
+    expect(samples.calls.all).toBe(4 * GROUPS);
     expect(samples.calls.most).toBeLessThanOrEqual(STEPS_PER_TURN + 1);
     expect(text.match(/^balsa_group_lag_seconds\{/gm)).toHaveLength(GROUPS);
     const withoutValues = (page: string) => page.replace(/ [^ ]+$/gm, "");

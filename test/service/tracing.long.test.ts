@@ -128,7 +128,7 @@ describe("an append", () => {
     await until(() => exporter.getFinishedSpans().length === 5);
 
     const named = (name: string): readonly ReadableSpan[] =>
-      exporter.getFinishedSpans().filter((span) => span.name === name);
+      exporter.getFinishedSpans().filter((span) => span.name === `${name} default`);
     const [first, second] = named("append");
     const [leader] = named("balsa.append");
     const followers = named("balsa.replicate");
@@ -146,18 +146,27 @@ describe("an append", () => {
     expect(new Set(traceparents()).size).toBe(2);
   });
 
-  it.each(["default", "orders"])("names the log %s in every span", async (name) => {
+  it.each([
+    ["default", "default", "0"],
+    ["orders@1", "orders", "1"],
+  ])("names the operation and the log %s in every span", async (name, topic, partition) => {
     await using client = await connect(nodes.endpoints);
-    if (name !== "default") await client.logs.create(name);
+    if (name !== "default") await client.logs.create(topic, {}, { partitions: 2 });
     const exporter = registerSdk();
     await using producer = client.log(name).producer();
     const spans = () => exporter.getFinishedSpans();
     // A follower of a new log may get the first entries only after their commit, without a trace.
-    while (!spans().some((span) => span.name === "balsa.replicate")) {
+    while (!spans().some((span) => span.name === `balsa.replicate ${topic}`)) {
       await producer.append({ value: "a" });
     }
-    const names = spans().map(({ attributes }) => attributes["messaging.destination.name"]);
-    expect(new Set(names)).toEqual(new Set([name]));
+
+    for (const span of spans()) {
+      expect(span.name).toBe(`${String(span.attributes["messaging.operation.name"])} ${topic}`);
+      expect(span.attributes).toMatchObject({
+        "messaging.destination.name": topic,
+        "messaging.destination.partition.id": partition,
+      });
+    }
   });
 
   it("is not traced when its trace context is invalid or not sampled", () => {

@@ -97,11 +97,11 @@ describe("a data directory", () => {
   it("is refused and unchanged if a newer program wrote it", async () => {
     const disk = await usedDisk();
     const value: DiskIdentity = { nodeId: "n1", diskId: "d", cluster: undefined };
-    disk.put(IDENTITY_FILES[0], encodeRecord({ ...IDENTITY_FORMAT, versionOf: () => 3 }, 9, value));
+    disk.put(IDENTITY_FILES[0], encodeRecord({ ...IDENTITY_FORMAT, versionOf: () => 4 }, 9, value));
     const before = contents(disk);
     await expect(open(disk)).rejects.toMatchObject({
       kind: "config",
-      message: expect.stringContaining("data/n1/identity.0 has format version 3"),
+      message: expect.stringContaining("data/n1/identity.0 has format version 4"),
     });
     expect(contents(disk)).toEqual(before);
   });

@@ -274,6 +274,10 @@ export class FakeNode implements NodeApi, LogApi {
     return { term: Term(this.term), barrier: this.nextOffset };
   }
 
+  recordLimit(): undefined {
+    return undefined;
+  }
+
   readonly events: TraceEvent[] = [];
   #tracer: Tracer | undefined;
   readonly watchMessages = (withHeartbeats: boolean) =>

@@ -17,7 +17,7 @@ const HANDLES: Record<string, (client: Client) => object> = {
 /** Every other method counts as a write, so a new one cannot be forgotten. */
 const NO_WRITES = `constructor close flush drain sinceCongested get entry entries watch ready
   batches work status settings members names segments snapshots queues describeQueue list describe
-  differsFromLastBatch`;
+  differsFromLastBatch parts learnSegmentRoom`;
 
 function writesOf(handle: object): readonly string[] {
   const parent: unknown = Object.getPrototypeOf(handle);

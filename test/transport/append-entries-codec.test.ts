@@ -7,6 +7,7 @@ import {
   AppendEntriesEncoder,
   fromAppendEntriesRequest,
 } from "../../src/transport/append-entries-codec.ts";
+import { unpackLogBatch } from "../../src/transport/log-batch-codec.ts";
 import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
 import { accept } from "../../src/wire/call-network.ts";
 import { raftService } from "../../src/wire/protos.ts";
@@ -132,3 +133,25 @@ describe("the messages of one leader", () => {
 });
 
 const EMPTY = Buffer.alloc(0);
+
+describe("a batch of the named logs", () => {
+  it("may end with a large message, and not go on after it", () => {
+    const head = { term: 1, leaderId: "n1", prevLogIndex: 0, prevLogTerm: 0 };
+    const messageOf = (bytes: number) => ({
+      logId: "1-0123456789abcdef",
+      kind: "APPEND_ENTRIES_REQUEST" as const,
+      callId: 0,
+      body: encodeAppendEntries(
+        { ...head, leaderCommit: 0, readRound: 0 },
+        [Buffer.alloc(bytes)],
+        0,
+      ),
+    });
+    const messages = [256 << 10, 4 << 20, 100].map(messageOf);
+    expect(unpackLogBatch({ messages }).map(({ kind }) => kind)).toEqual([
+      "raft",
+      "raft",
+      "invalid",
+    ]);
+  });
+});

@@ -72,6 +72,9 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
       await lesson.locator(`.steps li:nth-child(${step}).done`).waitFor();
       const state = "[viewer.isPlaying, viewer.lesson.stepsDone]";
       expect(await page.evaluate(state)).toEqual([false, step]);
+
+      const [before, after] = await student.reload();
+      expect(after).toBe(before);
     }
 
     expect(await student.readAnswer()).toContain("Your answer was wrong.");
@@ -79,6 +82,30 @@ describe.skipIf(browser === undefined)("a student in Chromium", async () => {
 
     await page.reload();
     await lesson.getByText("All steps are done.").waitFor();
+    expect(errors.splice(0)).toEqual([]);
+  });
+
+  it("copies a link with the open drawing, and the answer only to hand it in", async () => {
+    if (student === undefined) return;
+    const { page, lesson, details } = student;
+    await page.goto(`${url}#lesson=lookup`);
+    await lesson.getByRole("radio").nth(2).check();
+    await student.click("Begin");
+    await student.click("Find");
+    await student.type("Offset", "@137");
+    await details.getByText("Step 1 of").waitFor();
+    await student.until(1);
+
+    const [link = "", handIn] = await page.evaluate<string[]>(
+      "[viewer.link(), viewer.handInLink()]",
+    );
+    expect(link + page.url()).not.toContain("answer=");
+    expect(handIn).toContain("answer=2");
+
+    await page.goto("about:blank");
+    await page.goto(link);
+    await details.getByText("Step 1 of").waitFor();
+    expect(await page.evaluate("viewer.shown.answer")).toBeUndefined();
     expect(errors.splice(0)).toEqual([]);
   });
 

@@ -1,7 +1,7 @@
 // Each expectation here says what the text of a step promises. If one fails, change the moment at
 // which the step stops, or its text.
 import { describe, expect, it } from "vitest";
-import { COURSE } from "../../src/view/lessons/course.ts";
+import { COURSE, LessonRun } from "../../src/view/lessons/course.ts";
 import { Learner } from "./support/learner.ts";
 import { type Box, type Picture, pictureAt, pictureText, type Row } from "./support/picture.ts";
 
@@ -414,6 +414,14 @@ async function picturesOf(id: string): Promise<readonly Picture[]> {
   const learner = await Learner.begin(id);
   const { run, history } = learner;
   const timesMs = [run.lesson.startMs, ...(await learner.playToEnd())];
+
+  // After a reload, the page judges the run again up to the stop.
+  for (const [steps, stopMs] of timesMs.entries()) {
+    const reloaded = new LessonRun(run.lesson, history, undefined, stopMs);
+    reloaded.judge(stopMs);
+    expect(reloaded.stepsDone, "the steps that are done after a reload").toBe(steps);
+  }
+
   return timesMs.map((timeMs) => pictureAt(history, timeMs, run.lesson.emphasis));
 }
 

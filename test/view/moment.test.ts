@@ -70,4 +70,21 @@ describe("the headline of a log with a corrupt entry", () => {
     }
     expect(headlineOf(history, 1)).toBe(headline);
   });
+
+  it("says that only reads fail if the log goes on without the entry", () => {
+    const voters = ["n1", "n2", "n3", "n4"];
+    const history = sceneWith({ voters });
+    for (const node of voters) {
+      history.add({
+        kind: "node",
+        timeMs: 1,
+        node,
+        change: { firstFaulty: 5, firstUnreadable: 5 },
+      });
+    }
+    expect(headlineOf(history, 1)).toBe(
+      "n1 leads term 3. 7 entries are committed. Entry 5 is corrupt on n1, n2, n3 and n4: that " +
+        "stops reads of it, but no appends.",
+    );
+  });
 });

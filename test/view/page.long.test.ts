@@ -48,6 +48,7 @@ async function zoomInOnKill(page: Page): Promise<void> {
     .getByRole("status")
     .getByText(/n\d is down/)
     .waitFor();
+  expect(await page.getByRole("button", { name: /^Start: n/ }).isDisabled()).toBe(true);
   await page.getByRole("button", { name: "Back to now" }).click();
   expect(await page.evaluate("viewer.zoom.spanMs")).toBe(600_000);
 }
@@ -259,9 +260,9 @@ describe.skipIf(browser === undefined)("the sandbox in Chromium", async () => {
     await page.goto(`${url}#lesson=kill`);
     await student.lesson.getByRole("radio").first().focus();
     for (let presses = 0; presses < 2; presses++) await page.keyboard.press("ArrowDown");
-    expect(page.url()).not.toContain("answer=");
+    expect(await valueOf("viewer.shown.answer")).toBeUndefined();
     await student.click("Begin");
-    expect(page.url()).toContain("answer=2");
+    expect(await valueOf("viewer.shown.answer")).toBe(2);
     await student.lesson.getByText("Hint").click();
     await student.click("Do it for me");
     await student.until(2);

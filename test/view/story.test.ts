@@ -1,5 +1,6 @@
 import { beforeAll, describe, expect, it } from "vitest";
 import { Sandbox } from "../../src/sim/sandbox/sandbox.ts";
+import { clickedAppendsText } from "../../src/view/append-outcomes.ts";
 import { SceneHistory } from "../../src/view/history.ts";
 import { headlineOf, type StoryItem, storyOf, wordsOf } from "../../src/view/story.ts";
 
@@ -75,4 +76,34 @@ it.each([
   const asks = ["asks", "keeps asking"].map((verb) => `${verb} who would vote for it in term 2`);
   expect(texts.filter((text) => text.includes("who would"))).toEqual([...asks, ...asks]);
   expect(texts.filter((text) => text.startsWith("would not"))).toHaveLength(refusals);
+});
+
+it("A click on Append gets a sentence without a majority, and none with one", async () => {
+  const history = new SceneHistory();
+  const actions = [
+    { atMs: 2500, verb: "append" },
+    { atMs: 2800, verb: "kill", node: "n1" },
+    { atMs: 2800, verb: "kill", node: "n2" },
+    { atMs: 3500, verb: "append" },
+  ] as const;
+  await new Sandbox({ seed: 1, nodes: 3, actions }, (record) => history.add(record)).runTo(6000);
+
+  const failure = "12 appends have failed: the client reached no leader with a majority";
+  const lines = storyOf(history).map((item) => wordsOf(item).text);
+  expect(lines.filter((text) => text.includes("failed"))).toEqual([failure]);
+  expect(clickedAppendsText(history, 3500, 6000)).toBe(failure);
+  expect(clickedAppendsText(history, 2500, 2790)).toBeUndefined();
+});
+
+it("The headline says what fails if an old entry is corrupt on all nodes", async () => {
+  const history = new SceneHistory();
+  const actions = ["n1", "n2", "n3"].map(
+    (node) => ({ atMs: 3600, verb: "flip-bit", node }) as const,
+  );
+  const scenario = { seed: 1, nodes: 3, variant: "scrubbed", actions } as const;
+  await new Sandbox(scenario, (record) => history.add(record)).runTo(6500);
+
+  expect(headlineOf(history, 6500)).toMatch(
+    /^n\d leads .* Entry \d+ is corrupt on n1, n2 and n3: that stops reads of it, but no appends/,
+  );
 });

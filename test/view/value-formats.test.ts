@@ -1,6 +1,8 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
-import { boundIn } from "../../src/view/record-place.ts";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { offsetText } from "../../src/view/numbers.ts";
+import { localTimeText } from "../../src/view/page/local-time.ts";
+import { boundIn, placeMistake } from "../../src/view/record-place.ts";
 import { hexLines, indentedJson, plainText, visible } from "../../src/view/value-formats.ts";
 
 describe("a value on the page", () => {
@@ -43,11 +45,28 @@ describe("the place that a user types", () => {
   it("is an offset, or a time that is in UTC unless it has a zone", () => {
     const time = Date.UTC(2026, 2, 1, 14, 30);
     expect(boundIn(" 15 ")).toEqual({ from: 15 });
-    for (const text of ["2026-03-01 14:30", "@2026-03-01T15:30:00.000+01:00", `@${time}`]) {
+    for (const text of ["2026-03-01 14:30", "@2026-03-01T15:30:00.000+01:00"]) {
       expect(boundIn(text)).toEqual({ time });
     }
     for (const text of ["2026-02-31", "14:30", "-5", "end", "2026-03-01 25:00"]) {
       expect(boundIn(text)).toBeUndefined();
     }
+  });
+
+  it.each(["UTC", "America/St_Johns", "Asia/Tokyo"])("is what a row prints in %s", (zone) => {
+    vi.stubEnv("TZ", zone);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const time = Date.UTC(2026, 2, 1, 14, 30, 7);
+
+    for (const from of [0, 49_999, 2e10]) expect(boundIn(offsetText(from))).toEqual({ from });
+    for (const text of ["2026-03-01 14:30:07.000", "2026-03-01T14:30:07.000Z"]) {
+      expect(boundIn(text)).toEqual({ time });
+    }
+    expect(boundIn(localTimeText(time))).toEqual({ time });
+  });
+
+  it("is refused with the cause if it is an index, or a time without its day", () => {
+    expect(placeMistake("#39", "offset")).toMatch(/^"#39" is the index of an entry/);
+    expect(placeMistake("14:30:07.000", "either")).toMatch(/has no day: write 2026/);
   });
 });

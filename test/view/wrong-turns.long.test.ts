@@ -47,6 +47,7 @@ const WRONG_TURNS: readonly [what: string, ...Way, why: RegExp, back: number][] 
     /needs all nodes, but n1 is down/,
     0,
   ],
+  ["tears the leader's write", "recovery", 0, [on("tear-write", "n2"), 300], /^n2 was the lead/, 0],
   ["prevents the split", "split", 0, [on("kill", "n1"), 600], /prepared run/, 0],
 ];
 

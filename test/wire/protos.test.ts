@@ -1,8 +1,9 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
+import { MAX_MESSAGE_ELEMENTS, MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
 import { accept } from "../../src/wire/call-network.ts";
+import { writeVarint } from "../../src/wire/codecs/protobuf.ts";
 import { loadProto, publicPackages } from "../../src/service/proto-files.ts";
 import {
   ADMIN_PROTO,
@@ -152,5 +153,39 @@ describe("A request in which an embedded message comes twice", () => {
     const append = field(0x12, batch);
     const bytes = Buffer.concat([field(0x0a), append, append]);
     expect(accept(logService().AppendStream.requestDeserialize(bytes)).appends).toHaveLength(2);
+  });
+});
+
+describe("The lists of a message", () => {
+  const field = (tag: number, content: Buffer) => {
+    const head = Buffer.alloc(6, tag);
+    return Buffer.concat([head.subarray(0, writeVarint(head, 1, content.length)), content]);
+  };
+  const times = (count: number, ...bytes: number[]) =>
+    Buffer.alloc(count * bytes.length, Buffer.from(bytes));
+  const SUCCESS = [0x12, 10, 0x0a, 6, 0x08, 0, 0x10, 1, 0x18, 0, 0x1a, 0];
+  const { AppendStream, CheckRepeat, Work } = logService();
+
+  it.each([
+    ["outcomes", Work.requestDeserialize, (n: number) => times(n, 0x12, 0)],
+    ["outcomes", Work.requestDeserialize, (n: number) => times(n, ...SUCCESS)],
+    ["held", Work.requestDeserialize, (n: number) => field(0x0a, times(n, 0x82, 1, 0))],
+    ["appends", AppendStream.requestDeserialize, (n: number) => times(n, 0x12, 0)],
+    ["checksums", CheckRepeat.requestDeserialize, (n: number) => field(0x1a, times(n, 1))],
+    ["checksums", CheckRepeat.requestDeserialize, (n: number) => times(n, 0x18, 1)],
+    ["nodeIds", adminService().PreferLeaders.requestDeserialize, (n: number) => times(n, 0x0a, 0)],
+    ["messages", raftService().Logs.requestDeserialize, (n: number) => times(n, 0x0a, 0)],
+    ["messages", raftService().Logs.responseDeserialize, (n: number) => times(n, 0x0a, 0)],
+  ])("may reach the limit, and not pass it: %s (%#)", (name, decode, bytesOf) => {
+    const read = (count: number) => () => accept<object>(decode(bytesOf(count)));
+    expect(read(MAX_MESSAGE_ELEMENTS)).not.toThrow();
+    expect(read(MAX_MESSAGE_ELEMENTS + 1)).toThrow(`the list "${name}"`);
+  });
+
+  it("cannot hide behind a number that claims to be bytes", () => {
+    const hidden = field(0x1a, times(MAX_MESSAGE_ELEMENTS + 1, 0x12, 0));
+    expect(() => accept(Work.requestDeserialize(hidden))).toThrow(
+      "not what the call's schema says",
+    );
   });
 });

@@ -17,8 +17,8 @@ export const CLIENT_BUGS: readonly Mutant[] = [
       },
       {
         file: "client/producer/import.ts",
-        find: "        await this.#nextTurn();\n        if (signal.aborted) throw signal.reason;",
-        replace: "        await this.#nextTurn();",
+        find: "      if (signal.aborted) throw signal.reason;\n\n      const room",
+        replace: "      const room",
       },
       {
         file: "client/producer/import.ts",
@@ -116,8 +116,8 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "client/groups/print-group.ts",
-        find: "await within(abandon, output.write(record));",
-        replace: "void within(abandon, output.write(record)).catch(() => undefined);",
+        find: "await within(abandon, output.write(records));",
+        replace: "void within(abandon, output.write(records)).catch(() => undefined);",
       },
     ],
     simulation: CLIENTS,

@@ -53,7 +53,7 @@ export const LOG_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "runtime/features/named-logs/named-logs.ts",
-        find: "    return initialIdentityOf(log, clusterId);\n",
+        find: "    return { ...initialIdentityOf(log, clusterId), filesKey: log.origin?.key };\n",
         replace: `    const { context, recoveredReplica: replica } = this.#defaultLog;
     const voters = context.members.voters.map((nodeId) => {
       return { nodeId, diskId: replica?.members.diskOf(nodeId) ?? "" };

@@ -78,7 +78,7 @@ export interface CommandLog {
  * @throws Failure if the name is not a valid log name
  */
 export function commandLogOf(args: LogArguments): CommandLog | undefined {
-  const name = chosenLog(args);
+  const name = givenLog(args);
   return name === undefined ? undefined : { name, isFromVariable: args.log === undefined };
 }
 

@@ -1,6 +1,6 @@
 import { timeText } from "../../common/text/event-text.ts";
 import { InvalidValue, parseDurationMs, quoted } from "../../common/text/quantity.ts";
-import { readFromIn } from "../../wire/read-from.ts";
+import { MARKED_OFFSET, readFromIn } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 
 /** Examples of valid times, for help texts and errors. */
@@ -26,6 +26,10 @@ const AMBIGUOUS: readonly (readonly [form: RegExp, advice: string])[] = [
  */
 export function timeIn(text: string, nowMs: number): number | undefined {
   const words = text.replace(/^@/, "");
+  if (MARKED_OFFSET.test(text)) {
+    throw new InvalidValue(`${quoted(text)} is a time before 2001: for an offset, write ${words}`);
+  }
+
   const mayBeAbsolute = /^(@|\d{4}-\d\d?-\d)/.test(text);
   const absolute = mayBeAbsolute ? readFromIn(`@${words}`) : undefined;
   if (typeof absolute === "object" && "timestamp" in absolute) return absolute.timestamp;

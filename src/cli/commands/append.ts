@@ -3,6 +3,7 @@ import type { AppendAck, DelayOptions, Log } from "../../client/index.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
 import { RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
+import { MARKED_OFFSET } from "../../wire/read-from.ts";
 import { readTime } from "../arguments/time.ts";
 import { JsonObjects } from "../../input/json-objects.ts";
 import { JsonRecords } from "../../input/json-records.ts";
@@ -118,7 +119,8 @@ function parseDelay(text: string): number {
 
 /** Parses a time as `tail -o` does, except that a bare number is a Unix time and not an offset. */
 function parseRunAt(text: string): number {
-  const timeMs = readTime("--run-at", /^(\d+$|\d{4}-)/.test(text) ? `@${text}` : text);
+  const time = /^(\d+$|\d{4}-)/.test(text) ? `@${text}` : text;
+  const timeMs = MARKED_OFFSET.test(time) ? undefined : readTime("--run-at", time);
   if (timeMs === undefined || timeMs <= MAX_JOB_DELAY_MS) {
     throw new InvalidValue(
       `"${text}" is not a time such as 2027-01-31T12:00:00Z; --delay takes a duration`,
@@ -229,10 +231,6 @@ const PROGRESS_INTERVAL_MS = 250;
  * signal first and closes the pipe then, and the lines in the pipe exist nowhere else.
  */
 const LAST_LINES_MS = 2_000;
-/** An append waits at most this long for the settings, since it can do without. */
-const SETTINGS_TIMEOUT_MS = 2_000;
-/** A short `--timeout` shortens that wait to this share of itself. */
-const SETTINGS_TIME_SHARE = 0.2;
 
 /** Connects an import to the input, output and signals of the process. */
 class AppendRun {
@@ -288,12 +286,11 @@ class AppendRun {
   async #all(log: Log, signal: AbortSignal): Promise<void> {
     const args = this.#args;
     const { importRecords } = await import("../../client/producer/import.ts");
-    const batchRecords = await this.#segmentRecords(log, signal);
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
 
     const { expectLastKeyOffset } = args;
-    const input = this.#batches(batchRecords);
+    const input = this.#batches();
     const batches =
       expectLastKeyOffset === undefined ? input : conditionalBatch(input, expectLastKeyOffset);
 
@@ -306,7 +303,7 @@ class AppendRun {
       expectNextOffset: args.expectNextOffset,
       expectLastKeyOffset,
       recordsPerSecond: args.rate,
-      batchRecords,
+      fillsSegments: true,
       silenceMs: args.timeout,
       onOutage: args.wait ? (cause) => this.#outage.waits(cause) : undefined,
       signal,
@@ -319,28 +316,6 @@ class AppendRun {
     this.#printSummary(result);
     if (result.end === "failed") throw result.error;
     if (result.end === "interrupted") throw signal.reason;
-  }
-
-  /**
-   * Returns the log's `segment.records` if batches must be cut to that size, because a node never
-   * splits one. Returns undefined if the settings cannot be read, as with only the right to append.
-   */
-  async #segmentRecords(log: Log, signal: AbortSignal): Promise<number | undefined> {
-    const args = this.#args;
-    // Values on the command line are one batch, which is written completely or not at all.
-    if (args.value.length > 0) return undefined;
-    // A condition holds back other writers only for the first batch, which therefore stays whole.
-    const hasCondition =
-      args.expectNextOffset !== undefined || args.expectLastKeyOffset !== undefined;
-    if (hasCondition) return undefined;
-
-    const { LogHandle } = await import("../../client/log.ts");
-    const timeoutMs = Math.min(SETTINGS_TIMEOUT_MS, Math.ceil(SETTINGS_TIME_SHARE * args.timeout));
-    const settings = await LogHandle.localSettings(log, { signal, timeoutMs }).catch(
-      () => undefined,
-    );
-    const limit = settings?.segmentRecords ?? undefined;
-    return limit && Math.min(limit, BATCH_RECORDS);
   }
 
   /** Returns the error, extended by the place at which the user can continue the import. */
@@ -370,8 +345,7 @@ class AppendRun {
 
   #printSummary(result: ImportResult): void {
     const { skipped, unacknowledged } = result;
-    const ofKeys = this.#json instanceof JsonObjects ? this.#json.warning : undefined;
-    const warnings = [importWarning(result, this.#args) ?? [], ofKeys ?? []].flat();
+    const warnings = [importWarning(result, this.#args) ?? [], this.#json?.warning ?? []].flat();
     warnings.push(...this.#notes.warnings);
 
     if (this.#asJson) {
@@ -400,9 +374,9 @@ class AppendRun {
     return this.#args.writeOut === "json" || this.#args.writeOut === "ndjson";
   }
 
-  #batches(batchRecords = BATCH_RECORDS): AsyncIterable<Batch> | Iterable<Batch> {
+  #batches(): AsyncIterable<Batch> | Iterable<Batch> {
     const { value: values, key, keyDelimiter, header, tombstone, rate } = this.#args;
-    const maxRecords = Math.min(batchRecords, Math.max(1, Math.floor((rate ?? Infinity) / 20)));
+    const maxRecords = Math.min(BATCH_RECORDS, Math.max(1, Math.floor((rate ?? Infinity) / 20)));
     const json = this.#json;
     const notes = this.#notes;
     const options = { json, key, keyDelimiter, headers: header, tombstone, maxRecords, notes };

@@ -1,4 +1,4 @@
-import { controlText, resultsText } from "../../common/entry-text.ts";
+import { controlText, jobErrorsIn, resultsText } from "../../common/entry-text.ts";
 import { COMPACTED_FLAG, ENCRYPTED_FLAG, type FrameHeader, keyIdIn } from "../../common/frame.ts";
 import { imageParts } from "../../statemachine/log-state.ts";
 import type { Manifest } from "../../storage/compaction/manifest.ts";
@@ -9,22 +9,25 @@ import {
   type DumpedFrame,
   dumpFrames,
   holdsSnapshots,
+  isIndexPath,
   isSnapshotPath,
 } from "../../storage/recovery/dump.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
 import { describedFiles, type SnapshotFile } from "../../storage/recovery/list.ts";
 import type { Checkpoint } from "../../storage/types.ts";
-import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
+import { decodeBatchWith } from "../../wire/records/record-batch.ts";
 import { defineCommand, integer } from "../command.ts";
 import { logIdAt, pathOfLog, reportLostEnd } from "../directories/directory-logs.ts";
-import { corruptionFound } from "../failure.ts";
+import { corruptionFound, invalidValue } from "../failure.ts";
 import { type DumpItem, hexdumpOf } from "../directories/hexdump.ts";
+import { indexRowsOf } from "../directories/index-rows.ts";
 import { BufferedOutput } from "../output/buffered-output.ts";
 import { logFlag } from "../arguments/log-flag.ts";
 import type { OutputFormat } from "../output/output.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable, printableLines } from "../../common/text/printable.ts";
 import { parsePath } from "../../common/text/quantity.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { hasReaderLeft } from "../output/terminal.ts";
 
 export const dump = defineCommand({
@@ -32,7 +35,8 @@ export const dump = defineCommand({
     "Reads .log files, or all of a data directory's in order, without a running node and\n" +
     "without the lock. One line per frame: its header, its place, whether it is intact. Of a\n" +
     "data directory the checkpoints, the manifest and the frames of compacted files come first;\n" +
-    "each can be named alone. Exit code 8 when anything shown is corrupt.\n\n" +
+    "each can be named alone. An .index file gets one line per entry, with the position of its\n" +
+    "frame. Exit code 8 when anything shown is corrupt.\n\n" +
     "With --hexdump every byte is printed beside its meaning: frames with their payloads and\n" +
     "the footer of a sealed segment or a compacted file, checkpoints and manifests, or the\n" +
     "entries of an .index file that is named.\n\n" +
@@ -42,11 +46,11 @@ export const dump = defineCommand({
       many: true,
       required: true,
       read: parsePath,
-      describe: "Directories, .log, .checkpoint, .manifest, .compacted; with -x .index too",
+      describe: "Directories, .log, .index, .checkpoint, .manifest, .compacted",
     },
   },
   flags: {
-    records: { alias: "r", type: "boolean", describe: "Print the records of each frame too" },
+    records: { alias: "r", type: "boolean", describe: "Print records and errors of jobs too" },
     hexdump: {
       alias: "x",
       type: "boolean",
@@ -70,7 +74,7 @@ export const dump = defineCommand({
     ["dump data/n1/log/00000000000000000000.log", "one segment"],
     ["dump data/n1/snapshots/00000000000000000027.checkpoint", "where a log begins, its state"],
     ["dump data/n1 --hexdump --from 3 --to 3", "every byte of entry 3"],
-    ["dump data/n1/log/00000000000000000000.index -x", "the index entries of a segment"],
+    ["dump data/n1/log/00000000000000000000.index", "the index entries of a segment"],
     ["dump data/n1 -w ndjson", "for scripts"],
   ],
   async run({ path: paths, hexdump, from, to = Number.POSITIVE_INFINITY, writeOut, ...args }) {
@@ -78,6 +82,9 @@ export const dump = defineCommand({
 
     const itemsOf = async function* (given: string): AsyncIterable<DumpItem> {
       const path = await pathOfLog(given, args);
+      if (args.records && isIndexPath(path)) {
+        throw invalidValue("--records", "an index has no records", "name the .log file beside it");
+      }
       const ofLog = cipher?.forLog(await logIdAt(path));
       const records = args.records ? recordReader(ofLog) : undefined;
       const journals = new Journals(nodeFileSystem);
@@ -101,8 +108,8 @@ export const dump = defineCommand({
 
         if (writeOut === "json") {
           output.beginElement();
-          output.add(JSON.stringify(item.json()));
-        } else if (writeOut === "ndjson") output.add(`${JSON.stringify(item.json())}\n`);
+          output.add(jsonLine(item.json()));
+        } else if (writeOut === "ndjson") output.add(`${jsonLine(item.json())}\n`);
         else {
           if (item.heading !== "" && item.heading !== heading) {
             output.add(printableLines(item.heading));
@@ -137,6 +144,8 @@ async function* itemsIn(
   format: OutputFormat,
   recordsOf: RecordReader | undefined,
 ): AsyncIterable<DumpItem> {
+  if (isIndexPath(path)) return yield* indexRowsOf(path, journals, format);
+
   const isSnapshot = isSnapshotPath(path);
   if (isSnapshot || (await holdsSnapshots(nodeFileSystem, path))) {
     for (const file of await describedFiles(nodeFileSystem, path)) yield wholeFile(file);
@@ -219,7 +228,8 @@ function ofFrame(
   format: OutputFormat,
   recordsOf: RecordReader | undefined,
 ): DumpItem {
-  const { file, position, length, header, fault } = frame;
+  const { file, position, length, header, payload, fault } = frame;
+  const errors = recordsOf && payload && header?.type === "control" ? jobErrorsIn(payload) : [];
   return {
     place: `${file} at byte ${position}`,
     index: header?.index,
@@ -227,7 +237,8 @@ function ofFrame(
     heading: format === "table" ? `${file}\n${COLUMNS}\n` : "",
     json: () => {
       const json = { kind: "frame", file, position, length, ...header, keyId: keyOf(frame), fault };
-      return recordsOf === undefined ? json : { ...json, records: recordsOf(frame) };
+      if (recordsOf === undefined) return json;
+      return { ...json, records: recordsOf(frame), ...(errors.length > 0 && { errors }) };
     },
     text: () => {
       if (format === "simple") return `${lineOf(frame).trim().replaceAll(/\s+/g, "\t")}\n`;
@@ -235,6 +246,7 @@ function ofFrame(
       const lines = records?.map(({ offset, key, value }) => {
         return `${offset}\t${JSON.stringify({ key, value })}`;
       }) ?? [`encrypted with the key ${keyOf(frame)}: give --encryption-key-file`];
+      lines.push(...errors.map(({ job, error }) => `job ${job}\t${JSON.stringify({ error })}`));
       return `${[lineOf(frame), ...lines].join(`\n${" ".repeat(11)}`)}\n`;
     },
   };
@@ -302,7 +314,8 @@ function recordReader(cipher: PayloadCipher | undefined): RecordReader {
     const keyId = keyOf(frame);
     if (keyId !== undefined && !cipher?.keyIds.includes(keyId)) return undefined;
     const batch = keyId === undefined ? payload : cipher?.open(bytes);
-    return decodeRecordBatch(batch ?? payload).map(({ key, value, createTime }, at) => ({
+    const records = decodeBatchWith(batch ?? payload, "CORRUPT", () => undefined);
+    return records.map(({ key, value, createTime }, at) => ({
       offset: header.baseOffset + at,
       createTime,
       key: key === undefined ? null : bytesJson(key),

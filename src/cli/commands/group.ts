@@ -1,7 +1,6 @@
-import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
+import type { Client, ConsumerGroup } from "../../client/index.ts";
 import { logFlags, partitionsIn, withLog } from "../connection/cluster-logs.ts";
 import { badUsage, defineCommand } from "../command.ts";
-import { mentionOtherLogs } from "../connection/log-readers.ts";
 import { invalidValue } from "../failure.ts";
 import {
   chosenLog,
@@ -11,6 +10,7 @@ import {
   logNameIn,
 } from "../arguments/log-flag.ts";
 import {
+  askGroup,
   askGroups,
   checkOnlyTopic,
   isKafkaGroup,
@@ -24,17 +24,21 @@ import {
   type AdvisedGroup,
   lostAdvice,
   stoppedAdvice,
+  stuckAdvice,
   noConsumerAdvice,
 } from "../health/group-advice.ts";
 import { formatCount } from "../../common/text/event-text.ts";
-import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
+import { type Column, asTable, printJoined, printObject, printRows } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { groupByKey, namesText, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../answers/group-position.ts";
+import { isStuck, stalledText } from "../../answers/stalls.ts";
 import { say } from "../output/terminal.ts";
 import { parseFrom } from "../records/read-position.ts";
+import { askBeforeSeek, effectOf, effectText } from "../records/seek-effect.ts";
 
 const groupPositional = { group: { required: true, describe: "Name of the group" } } as const;
 
@@ -60,8 +64,16 @@ const ACTIVITY: readonly Column<ConsumerGroup>[] = [
   { header: "LAG AGE", align: "right", value: lagAgeText },
 ];
 
-function advised({ kafka, name, source }: ListedGroup, log: string | undefined): AdvisedGroup {
-  return { name, log: kafka ? source || undefined : log, isOfKafka: kafka === true };
+/** This column is shown only if a group is stalled. */
+const STALLED: Column<ConsumerGroup> = { header: "STALLED", align: "right", value: stalledText };
+/** This column is shown only if a group is stored in another log than the command line means. */
+const LOG: Column<ListedGroup> = { header: "LOG", value: ({ kafka, log }) => (kafka ? "-" : log) };
+
+/** @param given the log of the command line. Without one, a command means the default log. */
+function advised({ kafka, log, name, source }: ListedGroup, given?: string): AdvisedGroup {
+  if (kafka) return { name, log: source ? exactName(source) : undefined, isOfKafka: true };
+  const isImplied = given === undefined && log === DEFAULT_LOG_NAME;
+  return { name, log: isImplied ? undefined : log, isOfKafka: false };
 }
 
 function lostText(group: AdvisedGroup): string {
@@ -82,12 +94,17 @@ const PARTITIONS: Column<NonEmptyArray<ListedGroup>> = {
 
 function columnsFor(
   rows: readonly NonEmptyArray<ListedGroup>[],
+  given = DEFAULT_LOG_NAME,
 ): readonly Column<NonEmptyArray<ListedGroup>>[] {
   const columns = [
     ...COLUMNS,
     ...(rows.some(([{ source }]) => source !== undefined) ? [SOURCE] : []),
     ...(rows.some(([{ kafka }]) => kafka) ? [KIND] : []),
     ...ACTIVITY,
+    ...(rows.flat().some(({ stalledMs }) => stalledMs) ? [STALLED] : []),
+    ...(rows.some(([{ kafka, log }]) => !kafka && exactName(log) !== exactName(given))
+      ? [LOG]
+      : []),
   ];
   return [
     ...columns.map(({ value, inTable = value, ...column }) => ({
@@ -101,25 +118,35 @@ function columnsFor(
 
 export const list = defineCommand({
   details:
-    "The log keeps the position of a consumer group, and one member at a time is active.\n" +
+    "Without --log, lists the groups of all logs. With it, lists those that read that log or\n" +
+    "keep their position there. Exit code 7 if a log does not answer.\n" +
     "The lag is what the group has not committed yet, in records of the log that it reads.\n" +
     "LAG AGE is the age of the oldest of these records.\n" +
+    "STALLED is how long a group with a member has not moved, although records wait.\n" +
     "Records that retention or a trim deleted before the group read them are shown as lost.\n" +
     "A Kafka group has a row for each topic that it reads, with the sums over the partitions in\n" +
     "which it has a position. The default log lists all Kafka groups.",
   flags: logFlags,
-  examples: [["group list", "position, lag and members of every group"]],
+  examples: [
+    ["group list", "position, lag and members of every group"],
+    ["group list --log orders", "who reads orders?"],
+  ],
   async run(args) {
     const { groups, notes } = await askGroups(args);
-    await printJoined(args.writeOut, groups, topicKeyOf, columnsFor);
+    await printJoined(args.writeOut, groups, topicKeyOf, (rows) =>
+      columnsFor(rows, givenLog(args)),
+    );
     for (const note of notes) say(`balsa: ${note}`);
-    if (groups.length === 0) await mentionOtherLogs("group", chosenLog(args), args);
     for (const positions of groupByKey(groups, topicKeyOf)) {
       const group = joinedPosition(positions);
       const about = advised(group, chosenLog(args));
       const name = printable(group.name ?? "a group");
       for (const one of positions.filter(({ lost }) => lost !== undefined)) {
         say(`balsa: lost records ${lostText(advised(one, chosenLog(args)))}`);
+      }
+      for (const one of positions.filter(isStuck)) {
+        const advice = stuckAdvice(advised(one, chosenLog(args)));
+        say(`balsa: ${name} has stood still for ${stalledText(one)}: ${advice}`);
       }
       if (group.unattended === true) {
         say(`balsa: ${name} has no member: ${noConsumerAdvice(about)}`);
@@ -136,7 +163,7 @@ export const describe = defineCommand({
   flags: { ...kafkaFlag, ...logFlags },
   examples: [["group describe billing", "its position, and how much is left"]],
   async run(args) {
-    const { groups: named, notes } = await askGroups(args, args.group);
+    const { groups: named, notes } = await askGroup(args, args.group);
     for (const note of notes) say(`balsa: ${note}`);
     const own = args.kafka ? undefined : named.find(({ kafka }) => !kafka);
     const positions = own ? ([own] as const) : selectedPositions(named, chosenLog(args));
@@ -173,9 +200,11 @@ function descriptionOf(
       one.stopped === true && `stopped      ${WHY_STOPPED}; ${stoppedAdvice(advised(one, log))}`,
     ]),
     `lag age      ${lagAgeText(found)}`,
+    found.stalledMs !== undefined && `stalled      for ${stalledText(found)}`,
     `members      ${membersText(found)}`,
     ...members.map(({ name, state }) => `  ${state.padEnd(11)}${printable(name || "(no name)")}`),
     unattended === true && `to do        ${noConsumerAdvice(advised(found, log))}`,
+    ...positions.filter(isStuck).map((one) => `to do        ${stuckAdvice(advised(one, log))}`),
     `last used    ${new Date(usedTimestamp).toISOString()}`,
     isOne && `id           ${id}`,
   ];
@@ -195,6 +224,7 @@ export const seek = defineCommand({
       describe: "The next record: start, end, N, -N (N offsets before the end) or @time",
     },
     create: { type: "boolean", describe: "Create the group if it does not exist" },
+    "dry-run": { type: "boolean", describe: "Say what would change, and change nothing" },
     source: { describe: "The log that a new group reads, if not the one that has the group" },
     topic: {
       read: (text: string) => logNameIn("--topic", text),
@@ -206,6 +236,7 @@ export const seek = defineCommand({
   examples: [
     ["group seek billing --to start", "process everything again"],
     ["group seek billing --to @2026-01-31", "from a day on"],
+    ["group seek billing --to end --dry-run", "how many records would it skip?"],
     ["group seek billing --to end", "skip all that is there"],
     ["group seek new --create --log bills --source orders --to end", "a group that reads orders"],
     ["group seek billing --kafka --topic orders --to start", "a Kafka group, in all partitions"],
@@ -222,23 +253,37 @@ export const seek = defineCommand({
 
     const kafka = args.kafka || args.topic !== undefined;
     await withLog(kafka ? inOnePartition(args) : args, async (log, client) => {
-      // Ask before the seek, so that a failure of these calls cannot hide a successful seek.
-      const { create, group } = args;
+      const { create, dryRun, group, writeOut } = args;
       const isOffset = typeof from === "object" && "offset" in from;
       const name = printable(group);
 
+      const moves: object[] = [];
       for (const given of kafka ? await partitionsToSeek(client, args, isOffset) : [args.source]) {
         const source = kafka && given !== undefined ? exactName(given) : given;
-        const end = isOffset ? await endOfSource(client, log, { group, source }) : Infinity;
-        const nextOffset = await log.admin.seekGroup(group, from, { source, kafka, create });
-        say(`${name} continues at offset ${nextOffset}${kafka ? ` of ${given}` : ""}`);
-        if (nextOffset > end) {
+        // Ask before the seek, so that a failure of these calls cannot hide a successful seek.
+        const before = await askBeforeSeek(client, log, { group, kafka, source });
+        const nextOffset = await log.admin.seekGroup(group, from, {
+          source,
+          kafka,
+          create,
+          dryRun,
+        });
+
+        const { highWatermark: end, previousOffset } = before;
+        const effect = effectOf(before, nextOffset);
+        moves.push({ group, source, previousOffset, nextOffset, ...effect, dryRun });
+        say(
+          `${name} ${dryRun ? "would continue" : "continues"} at offset ${nextOffset}` +
+            `${kafka ? ` of ${given}` : ""}${effectText(before, nextOffset, dryRun)}`,
+        );
+        if (isOffset && nextOffset > end) {
           say(
             `warning: the log ends at offset ${end}, so ${name} will skip the next ` +
               `${formatCount(nextOffset - end)} records. \`--to end\` skips none of them`,
           );
         }
       }
+      if (writeOut === "json" || writeOut === "ndjson") await printRows(writeOut, moves, []);
 
       if (!kafka && (await isKafkaGroup(client, group))) {
         say(`warning: a Kafka group is also named ${name}, and only --kafka moves that one`);
@@ -278,18 +323,6 @@ async function partitionsToSeek(
     `${has}, and an offset belongs to one`,
     `name it with --log: ${namesText(all.map(exactName))}`,
   );
-}
-
-/** Returns the high watermark of the log that the group reads. */
-async function endOfSource(
-  client: Client,
-  log: Log,
-  { group, source }: { readonly group: string; readonly source?: string | undefined },
-): Promise<number> {
-  const own = client.log(exactName(log.name));
-  const name = source ?? (await own.admin.names()).groups.find((one) => one.name === group)?.source;
-  // If the source is deleted or hidden, the seek itself reports the error.
-  return (await (name ? client.log(exactName(name)) : own).offsets()).highWatermark;
 }
 
 export const remove = defineCommand({

@@ -8,6 +8,7 @@ import { type OutputFormat, printObject, write } from "../output/output.ts";
 import { offsetOrTime, parseKeyOffset } from "../records/read-position.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/text/printable.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { exitWhenReaderLeaves, forStdout, say } from "../output/terminal.ts";
 
 const key = { required: true, describe: "The key" } as const;
@@ -111,7 +112,8 @@ export const ls = defineCommand({
     await withView(args, async (view) => {
       const print = new Printer(writeOut);
       for await (const [key, value, offset] of view.entries({ prefix })) {
-        await print.line({ key, value: bytesJson(value), offset }, values ? [key, value] : [key]);
+        print.line(() => ({ key, value: bytesJson(value), offset }), values ? [key, value] : [key]);
+        await print.output.flushWhenFull();
       }
       await print.end();
     });
@@ -141,11 +143,15 @@ export const watch = defineCommand({
     await withView(args, async (view) => {
       const print = new Printer(writeOut);
       let left = count;
-      for await (const { type, key, value, offset } of view.watch({ prefix, from })) {
-        const object = { type, key, value: value && bytesJson(value), offset };
-        await print.line(object, value === null ? [type, key] : [type, key, value]);
-        await print.flush();
-        if (--left === 0) break;
+      try {
+        for await (const { type, key, value, offset } of view.watch({ prefix, from })) {
+          const object = () => ({ type, key, value: value && bytesJson(value), offset });
+          print.line(object, value === null ? [type, key] : [type, key, value]);
+          if (--left === 0) break;
+          await print.output.flushSoon();
+        }
+      } finally {
+        await print.output.flush();
       }
       await print.end();
     });
@@ -189,33 +195,29 @@ async function readStdin(): Promise<Buffer> {
 /** Prints many small objects, each as a line of text or as JSON. */
 class Printer {
   readonly #format: OutputFormat;
-  readonly #output = new BufferedOutput();
+  readonly output = new BufferedOutput();
 
   constructor(format: OutputFormat) {
     this.#format = format;
   }
 
   /** Prints `object` if the format is JSON, and otherwise `cells` separated by tabs. */
-  async line(object: object, cells: readonly (string | Uint8Array)[]): Promise<void> {
-    const output = this.#output;
+  line(object: () => object, cells: readonly (string | Uint8Array)[]): void {
+    const { output } = this;
     if (this.#format === "json") output.beginElement();
-    if (this.#format === "json" || this.#format === "ndjson") output.add(JSON.stringify(object));
+    if (this.#format === "json" || this.#format === "ndjson") output.add(jsonLine(object()));
+    else if (this.#format !== "simple") output.add(cells.map(printable).join("\t"));
     else {
       for (const [at, cell] of cells.entries()) {
         if (at > 0) output.add("\t");
-        output.add(this.#format === "simple" ? cell : printable(cell));
+        output.add(cell);
       }
     }
     if (this.#format !== "json") output.add(NEWLINE);
-    await output.flushWhenFull();
-  }
-
-  flush(): Promise<void> {
-    return this.#output.flush();
   }
 
   async end(): Promise<void> {
-    if (this.#format === "json") this.#output.endArray();
-    await this.#output.flush();
+    if (this.#format === "json") this.output.endArray();
+    await this.output.flush();
   }
 }

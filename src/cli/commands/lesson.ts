@@ -8,7 +8,7 @@ import { SceneHistory } from "../../view/history.ts";
 import { COURSE, LessonRun } from "../../view/lessons/course.ts";
 import type { Lesson, LessonStep } from "../../view/lessons/lesson.ts";
 import { Moment } from "../../view/moment.ts";
-import { headlineOf, storyOf, wordsOf } from "../../view/story.ts";
+import { endOf, headlineOf, storyOf, wordsOf } from "../../view/story.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, invalidValue } from "../failure.ts";
 import { printRows, write } from "../output/output.ts";
@@ -179,7 +179,8 @@ async function explain(chosen: Lesson, isRight: boolean): Promise<void> {
 const REPEATED_MAX = 3;
 
 /** Returns a function that prints all events up to a given time that it has not printed yet. */
-function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number) => Promise<void> {
+function storyTeller(nodes: LessonNodes): (untilMs: number) => Promise<void> {
+  const { history, nowMs: beganMs } = nodes;
   let toldMs = beganMs;
   const timesTold = new Map<string, number>();
 
@@ -189,7 +190,7 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
     toldMs = untilMs;
 
     for (const item of news) {
-      const { names, text } = wordsOf(item);
+      const { names, text } = wordsOf(item, nodes.nowMs);
       // Events that differ only in their numbers count as repeats, and only the first few are
       // printed. The digits in node names are kept, so that events of different nodes are not
       // repeats.
@@ -198,8 +199,9 @@ function storyTeller({ history, nowMs: beganMs }: LessonNodes): (untilMs: number
       timesTold.set(kind, times);
       if (times > REPEATED_MAX) continue;
 
-      const seconds = ((item.timeMs - beganMs) / 1000).toFixed(2);
-      await print(`  ${seconds.padStart(6)} s  ${`${names} ${text}`.trim()}`);
+      const span = [item.timeMs, endOf(item, nodes.nowMs)];
+      const seconds = new Set(span.map((timeMs) => ((timeMs - beganMs) / 1000).toFixed(2)));
+      await print(`  ${[...seconds].join("-").padStart(11)} s  ${`${names} ${text}`.trim()}`);
     }
   };
 }

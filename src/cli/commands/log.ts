@@ -1,5 +1,6 @@
 import type { LogInfo, LogSettings } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { partitionOf, withExactNames } from "../../common/partition-name.ts";
 import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
@@ -18,7 +19,7 @@ import { logNameIn } from "../arguments/log-flag.ts";
 import { pluralize } from "../output/numbers.ts";
 import { formatCount } from "../../common/text/event-text.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
-import { notesOn } from "../settings/deleting-settings.ts";
+import { notesOn, unaskedDeletions } from "../settings/deleting-settings.ts";
 import { assignment, SETTING_NAMES, valueText } from "../settings/settings-text.ts";
 import { confirm, say } from "../output/terminal.ts";
 import { logsText } from "../health/named-logs.ts";
@@ -61,7 +62,6 @@ export const create = defineCommand({
     const { ifNotExists, partitions = 1 } = args;
     const { log, actual } = await withClient(args, async ({ logs }) => {
       const created = await logs.create(args.name, settings, { ifNotExists, partitions });
-      if (args.setting.length === 0) return { log: created, actual: undefined };
       // The log has already been created, so a failure to read its settings must not fail the
       // command.
       return { log: created, actual: await created.admin.settings().catch(() => undefined) };
@@ -70,7 +70,14 @@ export const create = defineCommand({
       ? `the log ${log.name} is there`
       : `created ${logText(log.name, partitions)}`;
     await printObject(args.writeOut, { name: log.name, id: log.id ?? null }, text);
-    for (const note of actual ? notesOn(settings, actual) : []) say(`balsa: ${note}`);
+    if (actual === undefined) return;
+
+    // A log that was there may have its settings from anywhere.
+    const source = ifNotExists ? "the log has" : "the nodes' configuration gave the log";
+    const unasked = unaskedDeletions(settings, actual);
+    const advice = withLogFlag("`balsa config set KEY=VALUE` changes that", args.name);
+    if (unasked !== undefined) say(`balsa: ${source} ${unasked}; ${advice}`);
+    for (const note of notesOn(settings, actual)) say(`balsa: ${note}`);
   },
 });
 
@@ -260,7 +267,8 @@ export const remove = defineCommand({
   details:
     "Its groups, queues and named producers are deleted too, and the groups and queues of other\n" +
     "logs that read it stop. Programs that use it get LOG_NOT_FOUND, even if the name is used\n" +
-    "again. All partitions of the log are deleted. A single one, or the default log, cannot be.",
+    "again. All partitions of the log are deleted. A single one, or the default log, cannot be.\n" +
+    "If a backup has the log, `balsa restore FOLDER --log NAME --as NAME` brings it back.",
   positionals: { name },
   flags: {
     yes: { alias: "y", type: "boolean", describe: "Do not ask" },

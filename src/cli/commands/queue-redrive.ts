@@ -3,7 +3,7 @@ import { joinNames } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { printable } from "../../common/text/printable.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { defineCommand } from "../command.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { askAllReaders, readerText } from "../connection/log-readers.ts";
@@ -60,7 +60,7 @@ export const redrive = defineCommand({
         say(`warning: left out ${pluralize(missingLogs, "deleted or hidden log")} of dead letters`);
       }
       for (const advice of adviceOn(queue)) {
-        say(withLogFlag(`balsa: queue ${printable(name)}: ${advice}`, chosenLog(args)));
+        say(withLogFlag(`balsa: queue ${printable(name)}: ${advice}`, givenLog(args)));
       }
     });
   },

@@ -1,7 +1,7 @@
 import type { QueueRate } from "../../client/index.ts";
 import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/text/printable.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { formatCount } from "../../common/text/event-text.ts";
@@ -19,10 +19,7 @@ export const pause = defineCommand({
   examples: [["queue pause send", "while the mail server is down"]],
   async run(args) {
     await withLog(args, ({ admin }) => admin.pauseQueue(args.queue));
-    const undo = withLogFlag(
-      `\`balsa queue resume ${nameInCommand(args.queue)}\``,
-      chosenLog(args),
-    );
+    const undo = withLogFlag(`\`balsa queue resume ${nameInCommand(args.queue)}\``, givenLog(args));
     const text = `paused the queue ${printable(args.queue)}: no further job starts until ${undo}`;
     await printObject(args.writeOut, { queue: args.queue, paused: true }, text);
   },

@@ -19,7 +19,7 @@ import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { formatDuration, InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
 import { JsonRecords } from "../../input/json-records.ts";
-import { chosenLog, logNameIn } from "../arguments/log-flag.ts";
+import { givenLog, logNameIn } from "../arguments/log-flag.ts";
 import { type ArgumentsOf, defineCommand, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { invalidValue } from "../failure.ts";
@@ -226,7 +226,7 @@ export const work = defineCommand({
       const own = args.source === undefined ? log : client.log(exactName(log.name));
       return workOn(own, [program, ...words], from, args);
     });
-    if (left !== undefined) reportLeftJobs(chosenLog(args), args.queue, left);
+    if (left !== undefined) reportLeftJobs(givenLog(args), args.queue, left);
   },
 });
 

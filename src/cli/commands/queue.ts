@@ -2,13 +2,15 @@ import type { Admin, QueueInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_OPEN_JOBS } from "../../common/limits.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { badUsage, defineCommand, helpHint, integer } from "../command.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
-import { mentionOtherLogs } from "../connection/log-readers.ts";
+import { withClient } from "../connection/cluster-client.ts";
+import { askEachLog, type Stored } from "../connection/each-log.ts";
 import { pluralize } from "../output/numbers.ts";
 import { formatCount } from "../../common/text/event-text.ts";
 import { printObject, printRows } from "../output/output.ts";
@@ -31,18 +33,28 @@ const yes = { alias: "y", type: "boolean", describe: "Do not ask" } as const;
 
 export const list = defineCommand({
   details:
+    "Without --log, lists the queues of all logs. With it, lists those that read that log or\n" +
+    "are stored there. Exit code 7 if a log does not answer. STALLED is how long a due job has\n" +
+    "waited behind jobs that do not end.\n" +
     "The lag counts all jobs that are not closed. Running, waiting and parked jobs are the open\n" +
     "ones among them. Without a majority the numbers are marked as unconfirmed, and without a\n" +
     "leader the workers are not known.",
   flags: logFlags,
   examples: [["queue list", "lag, open jobs and workers of every queue"]],
   async run(args) {
-    const queues = await withLog(args, ({ admin }) => admin.queues());
-    await printRows(args.writeOut, queues, queueColumns(queues));
-    if (queues.length === 0) await mentionOtherLogs("queue", chosenLog(args), args);
+    const { readers: queues } = await withClient(args, (client) =>
+      askEachLog(args, client, "queues", ({ admin }, options) => admin.queues(options)),
+    );
+
+    const given = givenLog(args);
+    const isElsewhere = queues.some(({ log }) => log !== (given ?? DEFAULT_LOG_NAME));
+    const ofLog = isElsewhere ? [{ header: "LOG", value: ({ log }: Stored) => log }] : [];
+    await printRows<QueueInfo & Stored>(args.writeOut, queues, [...queueColumns(queues), ...ofLog]);
+
     for (const one of queues) {
+      const log = given === undefined && one.log === DEFAULT_LOG_NAME ? undefined : one.log;
       for (const advice of adviceOn(one)) {
-        say(withLogFlag(`balsa: queue ${printable(one.name ?? "")}: ${advice}`, chosenLog(args)));
+        say(withLogFlag(`balsa: queue ${printable(one.name ?? "")}: ${advice}`, log));
       }
     }
   },
@@ -85,7 +97,7 @@ export const describe = defineCommand({
         return { ...job, key: key && bytesJson(key) };
       });
 
-      const text = queueText(found, { all, chosen: wanted, keys, log: chosenLog(args), nowMs });
+      const text = queueText(found, { all, chosen: wanted, keys, log: givenLog(args), nowMs });
       await printObject(args.writeOut, { ...found, jobs }, text);
     });
   },
@@ -128,7 +140,7 @@ export const retry = defineCommand({
       } = (await infoOf(admin, args.queue)) ?? {};
       const retried = await admin.retryJobs(args.queue, jobs);
 
-      const tell = (text: string): void => say(withLogFlag(`balsa: ${text}`, chosenLog(args)));
+      const tell = (text: string): void => say(withLogFlag(`balsa: ${text}`, givenLog(args)));
       if (jobs === "parked" && retried < parked) tell(leftParkedText(args.queue, parked - retried));
       if (jobs === "failed" && parked > 0) {
         tell(`left out ${pluralize(parked, "parked job")}; ${parkedAdvice(args.queue)}`);

@@ -1,20 +1,32 @@
-import { DEFAULT_LOG_NAME, isDefaultLog, type NamedLog } from "../../common/log-id.ts";
+import {
+  checkTopicName,
+  DEFAULT_LOG_NAME,
+  isDefaultLog,
+  type NamedLog,
+} from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-ports.ts";
-import { logsOfTopic, namesText } from "../../common/topics.ts";
+import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
 import { storedName } from "../../common/partition-name.ts";
 import { InvalidValue, parseName, parsePath } from "../../common/text/quantity.ts";
 import { firstOffsetOf, isCompacted } from "../../offline/restore/best-copy.ts";
 import { restoreBackup, type Restored } from "../../offline/restore/restore-backup.ts";
-import { namedLogsOf, type PlannedLog } from "../../offline/restore/restore-plan.ts";
+import {
+  namedLogsOf,
+  type PlannedLog,
+  type RestorePlan,
+} from "../../offline/restore/restore-plan.ts";
 import { type Backup, backupPath, listBackups } from "../../storage/backup/backup-folder.ts";
 import type { RestorePoint } from "../../storage/backup/restore-log.ts";
 import { join } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
-import { defineCommand } from "../command.ts";
+import { logNameIn } from "../arguments/log-flag.ts";
+import { badUsage, defineCommand, helpHint, type OutputArguments } from "../command.ts";
+import { type ClusterArguments, clusterFlags } from "../connection/cluster-client.ts";
 import { corruptionFound, invalidValue } from "../failure.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 import { folderFlag, noBackup } from "./backup.ts";
+import { refuseDefaultLog } from "./log-copy.ts";
 import { parseUntil } from "../records/read-position.ts";
 import { hideDataFromGit } from "../../server/git-ignore.ts";
 
@@ -23,11 +35,12 @@ export const restore = defineCommand({
     "Restores each log from the best backup for it, and says where it ends and what is missing.\n" +
     "Records keep their offsets and times. The cluster gets a new id, so that no node of the\n" +
     "old one can join it. The data directories of all nodes are made below --data-dir; none of\n" +
-    "them may exist yet. Where the nodes run on other machines, move each directory to its own.",
+    "them may exist yet. Where the nodes run on other machines, move each directory to its own.\n" +
+    "With --as, it adds one log with its partitions to the running cluster instead. That log\n" +
+    "appears whole or not at all, and an interrupted command can be repeated.",
   positionals: { folder: folderFlag },
   flags: {
     "data-dir": {
-      required: true,
       read: parsePath,
       describe: "Where to make them: `data` gives data/n1 …",
     },
@@ -44,21 +57,45 @@ export const restore = defineCommand({
     log: {
       describe: "The only log that ends at --to, or for a time its topic; the others stay whole",
     },
+    as: {
+      read: (text: string) => logNameIn("--as", text),
+      describe: "Restore only --log, under this name, into the running cluster",
+    },
+    "accept-loss": {
+      type: "boolean",
+      describe: "With --as: restore what is left, even if a backup is corrupt",
+    },
     "keep-all": {
       type: "boolean",
       describe: "Turn retention.ms and retention.bytes off, so that the nodes delete nothing",
     },
     "dry-run": { type: "boolean", describe: "Show the plan, and write nothing" },
+    ...clusterFlags,
   },
+  refuses: [
+    ["data-dir", "with", "as"],
+    ["nodes", "with", "as"],
+    ["accept-loss", "without", "as"],
+    ["endpoints", "without", "as"],
+  ],
   examples: [
     ["restore /mnt/backup/orders --data-dir data", "then `balsa cluster up`"],
     ["restore /mnt/backup/orders --data-dir data --to 48211", "without that record and later ones"],
     ["restore /mnt/backup/shop --data-dir data --to 48211 --log bills", "the same in one of many"],
     ["restore /mnt/backup/orders --data-dir data --to @2026-01-31T12:00:00Z", "as it was then"],
     ["restore /mnt/backup/orders --data-dir data --to '2 hours ago'", "the same from now"],
+    ["restore /mnt/backup/shop --log orders --as orders", "a deleted log, while the others run"],
   ],
-  async run({ folder, dataDir, nodes, backup: id, to, log: given, keepAll, dryRun, writeOut }) {
-    const log = given && storedName(given);
+  async run(args) {
+    const { folder, as, dataDir, nodes, backup: id, to, keepAll, dryRun, writeOut } = args;
+    const log = args.log && storedName(args.log);
+    if (as === undefined && dataDir === undefined) {
+      throw badUsage(
+        "give --data-dir for a new cluster, or --log and --as for one log of the running cluster",
+        helpHint(["restore"]),
+      );
+    }
+
     const { backups: all, corrupt } = await listBackups(nodeFileSystem, folder);
     for (const { path, what } of corrupt) say(`${path}: ${what}; this backup is not used`);
 
@@ -70,6 +107,18 @@ export const restore = defineCommand({
     if (all.length === 0) throw noBackup(folder);
 
     const backups = usable(all, id);
+    // Backup files are named after their time, so newer ones sort later.
+    const newest = backupPath(folder, (all.at(-1) as Backup).id);
+    const unreadOf = ({ leftOut, logs }: RestorePlan): readonly string[] => {
+      const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
+      const isShort = leftOut.length > 0 || logs.some(({ missing }) => missing.length > 0);
+      const unread = unreadable.filter((path) => isShort || (wantsNewest && path > newest));
+      return id === undefined ? unread : [];
+    };
+
+    if (as !== undefined || dataDir === undefined) {
+      return restoreAs({ ...args, as: as ?? "" }, backups, unreadOf);
+    }
     checkLog(backups, to, log);
 
     const directories = nodes.map((nodeId) => ({ nodeId, path: join(dataDir, nodeId) }));
@@ -110,14 +159,10 @@ export const restore = defineCommand({
     for (const note of notes) say(note);
     if (to !== undefined && "offset" in to) warnOfOffset(restored, to.offset, log);
 
-    // Backup files are named after their time, so newer ones sort later.
-    const newest = backupPath(folder, (all.at(-1) as Backup).id);
-    const wantsNewest = to === undefined || log !== undefined || logs.some(endsEarly);
-    const isShort = leftOut.length > 0 || logs.some(({ missing }) => missing.length > 0);
-    const unread = unreadable.filter((path) => isShort || (wantsNewest && path > newest));
-
     if (lostState !== undefined) say(`warning: ${lostState.what}`);
-    reportShortfall(restored, id === undefined ? unread : []);
+    const next = "the directories are complete: start the nodes if the plan is good enough for you";
+    warnOfMissing(restored);
+    refuseShortfall(restored, unreadOf(restored), dryRun ? undefined : next);
     if (lostState?.isCertain === true) {
       throw invalidValue(
         "--to",
@@ -127,6 +172,55 @@ export const restore = defineCommand({
     }
   },
 });
+
+interface OneLogArguments extends ClusterArguments, OutputArguments {
+  readonly folder: string;
+  readonly log: string | undefined;
+  readonly as: string;
+  readonly to: RestorePoint | undefined;
+  readonly acceptLoss: boolean;
+  readonly keepAll: boolean;
+  readonly dryRun: boolean;
+}
+
+/** Adds one log to the running cluster. */
+async function restoreAs(
+  args: OneLogArguments,
+  backups: readonly Backup[],
+  unreadOf: (plan: RestorePlan) => readonly string[],
+): Promise<void> {
+  const { acceptLoss, as: name, dryRun, folder, keepAll, to } = args;
+  if (args.log === undefined) {
+    throw badUsage("--as needs --log, the name in the backup", helpHint(["restore"]));
+  }
+  const log = storedName(args.log);
+  const isOffset = to !== undefined && "offset" in to;
+  refuseDefaultLog(isOffset ? log : checkTopicName(log));
+  requireLog(backups, log);
+
+  const approve = (logs: RestorePlan["logs"]): void => {
+    const plan = { logs, leftOut: [] };
+    if (isOffset) warnOfOffset(plan, to.offset, log);
+    if (acceptLoss) return;
+    for (const { corruption } of logs) if (corruption !== undefined) say(corruption);
+    const next = "nothing was changed; --accept-loss restores what is left, also with --dry-run";
+    refuseShortfall(plan, unreadOf(plan), next);
+  };
+
+  const { printAdded, withRunningCluster } = await import("../added-log.ts");
+  const { restoreOneLog } = await import("../../offline/one-log/restore-one-log.ts");
+  const request = { fileSystem: nodeFileSystem, folder, backups, log, to };
+  const restored = await withRunningCluster(args, (options) =>
+    restoreOneLog({ ...options, ...request, name, keepAll, dryRun, approve }),
+  );
+
+  const what = `${topicOf(log)} ${backupsText(restored.backups)}`;
+  await printAdded(args, name, restored, { verb: "restore", done: "restored", what });
+}
+
+function backupsText(ids: readonly string[]): string {
+  return `from ${ids.length === 1 ? "backup" : "the backups"} ${ids.join(", ")}`;
+}
 
 /** @throws InvalidValue if a name is invalid or repeated */
 function parseNodes(text: string): readonly string[] {
@@ -152,22 +246,33 @@ function checkLog(
   to: RestorePoint | undefined,
   log: string | undefined,
 ): void {
-  const namesIn = (some: readonly Backup[]) => [
-    ...new Set([DEFAULT_LOG_NAME, ...namedLogsOf(some).map(({ name }) => name)]),
-  ];
-  const has = `the logs are ${namesText(namesIn(backups))}`;
-
   if (log === undefined) {
     if (to === undefined || "timestamp" in to || namesIn(backups.slice(-1)).length === 1) return;
-    throw invalidValue("--to", "an offset belongs to one log: name it with --log", has);
+    throw invalidValue(
+      "--to",
+      "an offset belongs to one log: name it with --log",
+      logsHint(backups),
+    );
   }
 
   if (to === undefined) {
-    throw invalidValue("--log", "names the log that ends at --to", "all logs are restored");
+    const hint = "all logs are restored; with --as in place of --data-dir, only this one is";
+    throw invalidValue("--log", "names the log that ends at --to", hint);
   }
-  if (!namesIn(backups).includes(log)) {
-    throw invalidValue("--log", `no backup has a log ${log}`, has);
-  }
+  requireLog(backups, log);
+}
+
+function requireLog(backups: readonly Backup[], log: string): void {
+  if (namesIn(backups).includes(log)) return;
+  throw invalidValue("--log", `no backup has a log ${log}`, logsHint(backups));
+}
+
+function namesIn(backups: readonly Backup[]): readonly string[] {
+  return [...new Set([DEFAULT_LOG_NAME, ...namedLogsOf(backups).map(({ name }) => name)])];
+}
+
+function logsHint(backups: readonly Backup[]): string {
+  return `the logs are ${namesText(namesIn(backups))}`;
 }
 
 function summaryOf(log: PlannedLog) {
@@ -202,16 +307,15 @@ function extentOf(log: PlannedLog): string {
   const { backups, firstOffset, nextOffset } = summaryOf(log);
   if (log.isYounger) return "empty: it was created after that time";
   if (backups.length === 0) return "without records";
-  const from = `from ${backups.length === 1 ? "backup" : "the backups"} ${backups.join(", ")}`;
   const start = firstOffset === 0 ? "" : `, beginning at offset ${firstOffset}`;
-  return `up to offset ${nextOffset} ${from}${start}`;
+  return `up to offset ${nextOffset} ${backupsText(backups)}${start}`;
 }
 
 function endsEarly({ endsAtPoint, isLater }: PlannedLog): boolean {
   return !endsAtPoint && !isLater;
 }
 
-function warnOfOffset({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAME): void {
+function warnOfOffset({ logs }: RestorePlan, offset: number, name = DEFAULT_LOG_NAME): void {
   const log = logs.find((one) => one.name === name);
   if (log?.endsAtPoint === true && log.contents.end.offset < offset) {
     say(`offset ${offset} of the log ${name} lies within a batch, which is left out as a whole`);
@@ -221,23 +325,27 @@ function warnOfOffset({ logs }: Restored, offset: number, name = DEFAULT_LOG_NAM
   }
 }
 
+function namesOf(some: readonly NamedLog[]): string {
+  return `the ${some.length === 1 ? "log" : "logs"} ${some.map(({ name }) => name).join(", ")}`;
+}
+
+/** Records that no backup could contain cause only this warning. */
+function warnOfMissing({ leftOut, logs }: RestorePlan): void {
+  const short = [...logs.filter(({ missing }) => missing.length > 0), ...leftOut];
+  if (short.length > 0) say(`records of ${namesOf(short)} may be missing: the plan says which`);
+}
+
 /**
- * Reports how the restored logs differ from what the user asked for. Records that no backup could
- * contain cause only a warning. Corruption, records from after the restore point and a default log
- * that is set back are errors, so that a script does not start such a cluster unnoticed.
+ * Corruption, records from after the restore point and a default log that is set back are errors,
+ * so that a script does not use such logs unnoticed.
  * @param unread the corrupt backup files that may list more of the wanted records
  * @throws Failure
  */
-function reportShortfall({ clusterId, leftOut, logs }: Restored, unread: readonly string[]): void {
-  const namesOf = (some: readonly NamedLog[]) =>
-    `the ${some.length === 1 ? "log" : "logs"} ${some.map(({ name }) => name).join(", ")}`;
-  const short = [...logs.filter(({ missing }) => missing.length > 0), ...leftOut];
-  if (short.length > 0) say(`records of ${namesOf(short)} may be missing: the plan says which`);
-
-  const next =
-    clusterId === undefined
-      ? undefined
-      : "the directories are complete: start the nodes if the plan is good enough for you";
+function refuseShortfall(
+  { leftOut, logs }: RestorePlan,
+  unread: readonly string[],
+  next: string | undefined,
+): void {
   const corrupt = [
     ...logs.filter(({ corruption }) => corruption !== undefined),
     ...leftOut.filter(({ isCorrupt }) => isCorrupt),

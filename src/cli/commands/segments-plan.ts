@@ -8,7 +8,7 @@ import {
 } from "../../common/text/quantity.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { defineCommand, integer } from "../command.ts";
-import { chosenLog, logFlag, topicOption } from "../arguments/log-flag.ts";
+import { givenLog, logFlag, topicOption } from "../arguments/log-flag.ts";
 import { formatCount, sizeText } from "../../common/text/event-text.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
@@ -56,7 +56,7 @@ export const plan = defineCommand({
     );
     if (args.writeOut === "table") {
       for (const conflict of planned.conflicts) {
-        say(withLogFlag(`note: ${conflict}`, chosenLog(args)));
+        say(withLogFlag(`note: ${conflict}`, givenLog(args)));
       }
     }
   },

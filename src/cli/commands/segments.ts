@@ -1,5 +1,5 @@
 import { keyHistoryWarning, withLogFlag } from "../../common/log-hints.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
 import { invalidValue } from "../failure.ts";
@@ -55,7 +55,7 @@ export const list = defineCommand({
 
     await printRows(args.writeOut, found.segments, columns);
     if (args.writeOut === "table") {
-      for (const line of summaryOf(found)) say(withLogFlag(line, chosenLog(args)));
+      for (const line of summaryOf(found)) say(withLogFlag(line, givenLog(args)));
     }
   },
 });

@@ -12,7 +12,7 @@ import { logsIn, onlyLogFlag, pathOfLog } from "../directories/directory-logs.ts
 import { corruptionFound, EXIT, Failure } from "../failure.ts";
 import { formatCount, sizeText } from "../../common/text/event-text.ts";
 import { parsePath } from "../../common/text/quantity.ts";
-import { chosenLog, logFlag } from "../arguments/log-flag.ts";
+import { givenLog, logFlag } from "../arguments/log-flag.ts";
 import { pluralize, transferText } from "../output/numbers.ts";
 import {
   printConclusion,
@@ -38,7 +38,7 @@ export const trigger = defineCommand({
   async run(args) {
     const taken = await withLog(args, ({ admin }) => admin.triggerSnapshot());
     await printOfTopic(args.writeOut, taken, (one, partition) =>
-      withLogFlag(triggeredText(one), partition ?? chosenLog(args)),
+      withLogFlag(triggeredText(one), partition ?? givenLog(args)),
     );
   },
 });
@@ -64,7 +64,7 @@ export const list = defineCommand({
       { header: "STATE", value: ({ damage }) => (damage === "" ? "ok" : `CORRUPT: ${damage}`) },
       { header: "FILE", value: ({ file }) => file },
     ]);
-    if (writeOut === "table") for (const line of lines) say(withLogFlag(line, chosenLog(args)));
+    if (writeOut === "table") for (const line of lines) say(withLogFlag(line, givenLog(args)));
   },
 });
 

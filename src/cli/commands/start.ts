@@ -3,7 +3,6 @@ import { defineCommand } from "../command.ts";
 import { saveCompileCache } from "../compile-cache.ts";
 import { openFileLimit } from "../../server/process-metrics.ts";
 import { loadConfig } from "../../server/node-config.ts";
-import { fitHeap, pauseOptimizer, setV8Flags } from "../../server/v8-flags.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import { exitBecause, exitOnUnexpected, stopRequests } from "../node-exit.ts";
 
@@ -27,7 +26,6 @@ export const start = defineCommand({
     ["start --config n1.yaml --segment-bytes 64KiB", "with one setting changed"],
   ],
   async run(args) {
-    setV8Flags();
     // The limit is checked first, because loading the node's modules opens files too.
     const { portLimits } = await import("../../wire/ports/port-limits.ts");
     const limits = portLimits(openFileLimit());
@@ -42,12 +40,6 @@ export const start = defineCommand({
     saveCompileCache();
 
     const running = await runNode(resolved, { limits, logger, halt: exitBecause });
-    const { node } = running;
-    fitHeap(
-      () => node.logs().length,
-      () => node.logs().some((log) => log.recoveredReplica?.queues.runsJobs),
-    );
-    node.onManyStarting(pauseOptimizer);
 
     process.exitCode = await stopRequests();
     await running.close();

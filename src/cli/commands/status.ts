@@ -18,6 +18,8 @@ import { requireReachable } from "../connection/reachability.ts";
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure, reportOf } from "../failure.ts";
+import { exactName } from "../../common/partition-name.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { chosenLog } from "../arguments/log-flag.ts";
 import { pluralize, transferText } from "../output/numbers.ts";
 import { asTable, type Column, printObject, printRows, wrapped, write } from "../output/output.ts";
@@ -91,7 +93,8 @@ async function askStatusOfLog(
     args.timeout,
     logId,
   );
-  return { nodes, log: logId === DEFAULT_LOG.id ? undefined : chosenLog(args) };
+  const log = logId === DEFAULT_LOG.id ? undefined : chosenLog(args);
+  return { nodes, log: log && args.connection.splitTopics.has(log) ? exactName(log) : log };
 }
 
 /**
@@ -153,7 +156,7 @@ async function watchStatus(
       json = { error: { code, message } };
     }
 
-    if (asJson) await write(`${JSON.stringify({ time: Date.now(), ...json })}\n`);
+    if (asJson) await write(`${jsonLine({ time: Date.now(), ...json })}\n`);
     else await screen.draw(text);
     await sleep(systemScheduler, intervalMs);
   }

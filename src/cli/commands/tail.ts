@@ -1,5 +1,6 @@
 import type { Log, LogRecord } from "../../client/index.ts";
 import { isError } from "../../common/realms.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { commandLogOf } from "../arguments/log-flag.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
@@ -168,8 +169,10 @@ function explainRange(from: ReadFrom, until: ReadUntil, isDefaultStart: boolean)
   if (isReversed) say("-u is before -o, so no record is between them");
 }
 
-/** After a signal, the write of the current record gets this much time to finish. */
+/** After a signal, the current write gets this much time to finish. */
 const LAST_WRITE_MS = 1000;
+/** A pipe of Linux takes a write of up to this size whole or not at all, so no record is cut. */
+const WHOLE_WRITE_BYTES = 4096;
 
 /**
  * Prints records as a member of a consumer group. After a signal or an output error, the process
@@ -193,8 +196,8 @@ async function printAsMember(
   // Ignore the error event, because the failing write reports the same error.
   process.stdout.on("error", () => {}).off("error", onOutputError);
   let isWriting = false;
-  const write = async (record: LogRecord): Promise<void> => {
-    print(record);
+  const write = async (records: readonly LogRecord[]): Promise<void> => {
+    for (const record of records) print(record);
     isWriting = true;
     await output.flushThrough();
     isWriting = false;
@@ -205,7 +208,7 @@ async function printAsMember(
   const reading = { from, count, ...keys, onTrimmed, onSkipped: reportSkipped };
   const signals = { signal: stop.signal, abandon: abandon.signal };
   try {
-    await printGroup(log, name, { write }, { ...reading, ...signals });
+    await printGroup(log, name, { maxBytes: WHOLE_WRITE_BYTES, write }, { ...reading, ...signals });
   } catch (thrown) {
     if (isError(thrown) && "syscall" in thrown) onOutputError(thrown as Error);
     // Exit explicitly, because the unfinished write would keep the process alive.
@@ -229,7 +232,7 @@ function printerFor({ format, writeOut }: Arguments, output: BufferedOutput) {
   }
   if (writeOut === "json" || writeOut === "ndjson") {
     const end = writeOut === "ndjson" ? "\n" : "";
-    return (record: LogRecord) => output.add(`${JSON.stringify(recordJson(record))}${end}`);
+    return (record: LogRecord) => output.add(`${jsonLine(recordJson(record))}${end}`);
   }
   return ({ value }: LogRecord) => {
     if (value !== null) output.add(shown(value));

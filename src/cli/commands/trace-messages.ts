@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { LogError } from "../../common/errors.ts";
 import { printable } from "../../common/text/printable.ts";
 import type { TraceFacts } from "../../common/trace.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { refusalText } from "../../view/vote-refusals.ts";
 import { callNode, NodeConnections } from "../../wire/grpc/calls.ts";
 import type { TraceResponse } from "../../wire/messages/log-messages.ts";
@@ -223,7 +224,7 @@ class Printer {
 
   #textOf(line: Line): string {
     const { format } = this.#watch;
-    if (format === "json" || format === "ndjson") return JSON.stringify(line);
+    if (format === "json" || format === "ndjson") return jsonLine(line);
     const { time, from, to, type, ...fields } = line;
     const [clock, facts] = [clockText(time), factsText(fields)];
     if (format === "simple") return [clock, from, to, type, facts].map(printable).join("\t");

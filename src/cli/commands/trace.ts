@@ -24,6 +24,7 @@ import { invalidValue } from "../failure.ts";
 import { BEFORE_MS, findNodes } from "../page/live-page.ts";
 import { printRows, write } from "../output/output.ts";
 import { shellWord } from "../../common/shell-word.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { say } from "../output/terminal.ts";
 import { clockText, factsText } from "../output/trace-text.ts";
 import { onCtrlC } from "../stop-signals.ts";
@@ -272,7 +273,7 @@ export function mergeTraces(answers: readonly TraceResponse[]): MergedTrace {
 /** Returns a trace file in the simulator's format. Its first line has a time instead of a seed. */
 export function traceFile({ originMs, events }: MergedTrace): string {
   const head = { balsaTrace: 1, origin: new Date(originMs).toISOString() };
-  return [head, ...events].map((line) => `${JSON.stringify(line)}\n`).join("");
+  return [head, ...events].map((line) => `${jsonLine(line)}\n`).join("");
 }
 
 function eventsOf({ nodeId, events, clockZeroUs }: TraceResponse): readonly TraceEvent[] {

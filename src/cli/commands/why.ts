@@ -104,6 +104,7 @@ async function historyOf(
     await sleep(LOOK_EVERY_MS);
   }
   cluster.close();
+  if (cluster.refusal !== undefined) throw cluster.refusal;
 
   const { running } = new Contacts(history, history.endMs);
   for (const { nodeId, address } of nodes) {

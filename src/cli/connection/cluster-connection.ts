@@ -35,6 +35,8 @@ type Nodes = readonly WireNodeStatus[];
 export class ClusterConnection {
   /** The ids of logs by name. A command resolves a name once, so all its calls mean one log. */
   readonly logIds = new Map<string, LogId>();
+  /** The names among those that `logIdOf` has resolved which have several partitions. */
+  readonly splitTopics = new Set<string>();
   #args: IdentityArguments;
   readonly #tokenFiles: TokenFiles;
   #access: Promise<Access> | undefined;

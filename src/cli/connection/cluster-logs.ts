@@ -69,6 +69,7 @@ export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
   if (known !== undefined) return known;
   const { id, partitions = 1 } = await askLog(args, name);
   logIds.set(name, id);
+  if (partitions > 1) args.connection.splitTopics.add(name);
   if (partitions > 1 && !namesOnePartition(givenLog(args) ?? name)) {
     const { reportPartitions } = await import("../../client/topics/further-partitions.ts");
     reportPartitions(await clientWarnings(), name, partitions, "concerns");

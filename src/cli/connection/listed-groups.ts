@@ -1,7 +1,7 @@
 // This file finds the consumer groups for `balsa group`. A Kafka group (one that Kafka clients use)
 // may have the same name as one of Balsa's own groups. A Kafka group's positions (its committed
 // offsets, one for each partition) are stored in the default log.
-import type { Client, ConsumerGroup, Log } from "../../client/index.ts";
+import type { Client, ConsumerGroup, Log, Names } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
@@ -20,13 +20,15 @@ import { invalidValue } from "../failure.ts";
 import { EXIT } from "../failure.ts";
 import { say } from "../output/terminal.ts";
 import { givenLog, inOnePartition } from "../arguments/log-flag.ts";
+import { withClient } from "./cluster-client.ts";
 import { type LogCommandArguments, withLog } from "./cluster-logs.ts";
+import { askEachLog, covers, type Stored } from "./each-log.ts";
 import { askAllReaders } from "./log-readers.ts";
 
 /** How long a command about a named log waits for the default log. */
 const TIMEOUT_MS = 2000;
 
-export type ListedGroup = ConsumerGroup & { readonly kafka?: true };
+export type ListedGroup = ConsumerGroup & Stored & { readonly kafka?: true };
 
 /**
  * The groups that a command line selects, and notes for the user about what the list leaves out.
@@ -36,17 +38,24 @@ interface SelectedGroups {
   readonly notes: readonly string[];
 }
 
-/**
- * Lists the consumer groups of the log that the command line names.
- * @param only if given, only the groups with this name are returned
- */
-export function askGroups(args: LogCommandArguments, only?: string): Promise<SelectedGroups> {
+/** Lists the groups that the command line's log stores or is read by, or else those of all logs. */
+export function askGroups(args: LogCommandArguments): Promise<SelectedGroups> {
+  return withClient(args, async (client) => {
+    const { logs, readers } = await askEachLog(args, client, "groups", async (log, options) =>
+      groupsIn(await log.admin.names(options), log.name),
+    );
+    const named = logs.map((name) => ({ name }));
+    const isOne = namesOnePartition(givenLog(args) ?? "");
+    return { groups: readers, notes: isOne ? [] : missingPositions(readers, named) };
+  });
+}
+
+/** Lists the groups with this name that the command line's log stores, and the Kafka groups. */
+export function askGroup(args: LogCommandArguments, only: string): Promise<SelectedGroups> {
   const given = givenLog(args) ?? DEFAULT_LOG_NAME;
-  const isMeant = ({ name }: { readonly name?: string | undefined }) =>
-    only === undefined || name === only;
 
   return withLog(inOnePartition(args), async (log, client) => {
-    const groups = (await listGroups(log, client, given)).filter(isMeant);
+    const groups = (await listGroups(log, client, given)).filter(({ name }) => name === only);
     const isDefault = log.name === DEFAULT_LOG_NAME;
     if (namesOnePartition(given) || (isDefault && !groups.some(({ kafka }) => kafka))) {
       return { groups, notes: [] };
@@ -65,14 +74,28 @@ export function askGroups(args: LogCommandArguments, only?: string): Promise<Sel
     );
     const readers = further.size === 0 ? [] : await askAllReaders(args, (gap) => gaps.push(gap));
     const keepers = readers
-      .filter((one) => one.kind === "group" && further.has(one.log.name) && isMeant(one))
+      .filter((one) => one.kind === "group" && further.has(one.log.name) && one.name === only)
       .map((one) => one.log.name);
     const elsewhere = [...new Set(keepers)].map(
       (name) => `${name} stores groups of its own: ${withLogFlag("`balsa group list`", name)}`,
     );
 
-    return { groups, notes: [...missingPositions(groups, logs), ...elsewhere, ...gaps] };
+    const log0 = partitionsOf(logs, given)[0]?.name ?? log.name;
+    return {
+      groups: groups.map((group) => (group.kafka ? group : { ...group, log: log0 })),
+      notes: [...missingPositions(groups, logs), ...elsewhere, ...gaps],
+    };
   });
+}
+
+function groupsIn(
+  { groups, kafkaGroups }: Pick<Names, "groups" | "kafkaGroups">,
+  log: string,
+): readonly ListedGroup[] {
+  return [
+    ...groups.map((group) => ({ ...group, log })),
+    ...kafkaGroups.map((group) => ({ ...group, kafka: true, log: DEFAULT_LOG_NAME }) as const),
+  ];
 }
 
 /**
@@ -108,12 +131,7 @@ async function listGroups(
 ): Promise<readonly ListedGroup[]> {
   const { groups, kafkaGroups } = await log.admin.names();
   const ofKafka = log.name === DEFAULT_LOG_NAME ? kafkaGroups : await kafkaReaders(given, client);
-  return [...groups, ...ofKafka.map((group) => ({ ...group, kafka: true }) as const)];
-}
-
-/** Whether the group reads `log`, which names either one partition or a whole topic. */
-function reads({ source }: ConsumerGroup, log: string): boolean {
-  return exactName(source ?? "") === log || topicOf(source ?? "") === log;
+  return groupsIn({ groups, kafkaGroups: ofKafka }, namesOnePartition(given) ? given : log.name);
 }
 
 /**
@@ -132,6 +150,7 @@ export function joinedPosition(all: NonEmptyArray<ListedGroup>): ListedGroup {
 
   const sum = (of: "lag" | "lost" | "nextOffset") => all.reduce((s, one) => s + (one[of] ?? 0), 0);
   const lagMs = largest(all.map((one) => (one.lag > 0 ? one.lagMs : undefined)));
+  const stalledMs = largest(all.map((one) => one.stalledMs));
   return {
     ...first,
     source: topicOf(first.source ?? ""),
@@ -140,6 +159,7 @@ export function joinedPosition(all: NonEmptyArray<ListedGroup>): ListedGroup {
     usedTimestamp: Math.max(...all.map((one) => one.usedTimestamp)),
     ...(sum("lost") > 0 && { lost: sum("lost") }),
     ...(lagMs !== undefined && { lagMs }),
+    ...(stalledMs !== undefined && { stalledMs }),
     ...(all.some((one) => one.stopped) && { stopped: true }),
     ...(all.some((one) => one.unattended) && { unattended: true }),
     ...(all.some((one) => one.unconfirmed) && { unconfirmed: true }),
@@ -150,7 +170,7 @@ export function joinedPosition(all: NonEmptyArray<ListedGroup>): ListedGroup {
 async function kafkaReaders(log: string, client: Client): Promise<readonly ConsumerGroup[]> {
   try {
     const { kafkaGroups } = await client.admin.names({ timeoutMs: TIMEOUT_MS });
-    return kafkaGroups.filter((group) => reads(group, log));
+    return kafkaGroups.filter((group) => covers(log, group.source));
   } catch (thrown) {
     const { code, message } = LogError.from(thrown);
     if (code !== "PERMISSION_DENIED") {
@@ -177,7 +197,7 @@ export function selectedPositions(
 ): NonEmptyArray<ListedGroup> | undefined {
   const numberOf = ({ source }: ListedGroup) => partitionOf(source ?? "").partition;
   const positions = named
-    .filter((one) => one.kafka && (log === undefined || reads(one, log)))
+    .filter((one) => one.kafka && (log === undefined || covers(log, one.source)))
     .sort((one, other) => numberOf(one) - numberOf(other));
   const byTopic = groupByKey(positions, topicKeyOf);
   if (byTopic.length <= 1) return byTopic[0];
@@ -199,7 +219,7 @@ export async function onlyTopic(client: Client, group: string): Promise<string> 
 /** @throws Failure if a command about a named log would delete positions in other logs */
 export async function checkOnlyTopic(client: Client, group: string, log: string): Promise<void> {
   if (storedName(log) === DEFAULT_LOG_NAME) return;
-  if ((await positionsOf(client, group)).every((one) => reads(one, log))) return;
+  if ((await positionsOf(client, group)).every((one) => covers(log, one.source))) return;
   const others = topicOf(log) === log ? "topics" : "logs";
   throw invalidValue(
     "--log",

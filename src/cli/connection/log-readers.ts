@@ -1,7 +1,5 @@
 import { LogError } from "../../common/errors.ts";
-import { joinNames } from "../../common/text/event-text.ts";
-import { withLogFlag } from "../../common/log-hints.ts";
-import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import type { LogId } from "../../common/log-id.ts";
 import { printable } from "../../common/text/printable.ts";
 import { Semaphore } from "../../common/semaphore.ts";
 import { say } from "../output/terminal.ts";
@@ -10,7 +8,6 @@ import { resolveEndpoints } from "./endpoints.ts";
 
 const TIMEOUT_MS = 2000;
 const LOGS_AT_ONCE = 16;
-const LOGS_SHOWN = 5;
 
 /** A consumer of a log: a group, a Kafka group or a queue. */
 export interface Reader {
@@ -40,33 +37,6 @@ export async function askReaders(
     ({ log, sourceId }) => sources.some((id) => id === sourceId) && !sources.includes(log.id),
   );
   return [...new Set(outside.map(readerText))];
-}
-
-/**
- * Tells the user which other logs have groups or queues. It is called when a command has found none
- * to list, because the user may have forgotten `--log`.
- */
-export async function mentionOtherLogs(
-  kind: "group" | "queue",
-  own: string | undefined,
-  args: ClusterArguments,
-): Promise<void> {
-  const readers = (await askAllReaders(args)).filter(
-    (one) => (one.kind === "queue") === (kind === "queue"),
-  );
-  const here = own ?? DEFAULT_LOG_NAME;
-  const logs = [...new Set(readers.map(({ log }) => log.name))]
-    .filter((log) => log !== here)
-    .sort();
-  if (logs.length === 0) return;
-
-  const more = logs.length > LOGS_SHOWN ? [`${logs.length - LOGS_SHOWN} more`] : [];
-  const names = joinNames([...logs.slice(0, LOGS_SHOWN), ...more]);
-  const others = logs.length === 1 ? `the log ${names} has` : `the logs ${names} have`;
-  const command = kind === "queue" ? "`balsa queue list`" : "`balsa group list`";
-  say(
-    `balsa: the log ${here} has no ${kind}s, but ${others} some: ${withLogFlag(command, logs[0])}`,
-  );
 }
 
 /**

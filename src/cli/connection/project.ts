@@ -1,7 +1,7 @@
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import { isWildcardAddress, portOf } from "../../common/address.ts";
-import { textOf } from "../../common/text-decoder.ts";
 import {
   type ClusterFile,
   clusterFilePath,
@@ -51,7 +51,7 @@ export function projectIn(directory: string, mustOwn: boolean): Project | undefi
     return { directory, file: { ...file, endpoints: file.endpoints.map(localAddress) } };
   }
 
-  const procfile = has(procfilePath) ? textOf(readFileSync(procfilePath)) : "";
+  const procfile = has(procfilePath) ? readTextFileSync(procfilePath) : "";
   if (procfile.split("\n").some(mentionsNode)) return { directory, procfile };
   return has(lastRunPath(directory)) ? { directory } : undefined;
 }

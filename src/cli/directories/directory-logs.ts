@@ -78,11 +78,11 @@ export function reportPartial(path: string, what: string): void {
   process.exitCode = EXIT.corruption;
 }
 
-/** Returns the id of the log whose directory is `path` or contains it. */
+/** Returns the id from which the log in or around `path` derives its cipher keys. */
 export async function logIdAt(path: string): Promise<LogId> {
   for (const directory of [path, dirname(path), dirname(dirname(path))]) {
     const identity = await storedIdentity(nodeFileSystem, directory);
-    if (identity !== undefined) return (identity.log ?? DEFAULT_LOG).id;
+    if (identity !== undefined) return identity.log?.cipherId ?? (identity.log ?? DEFAULT_LOG).id;
   }
   return DEFAULT_LOG.id;
 }

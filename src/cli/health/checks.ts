@@ -1,6 +1,7 @@
 import { isFailure, whyDown } from "../../common/connection-failures.ts";
 import { formatCount, joinNames } from "../../common/text/event-text.ts";
 import { LogError } from "../../common/errors.ts";
+import { withExactLogs } from "../../common/log-hints.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText } from "../../common/text/quantity.ts";
 import { MAX_LAG_ENTRIES } from "../../runtime/observers/readiness.ts";
@@ -426,5 +427,10 @@ export function judge(cluster: ClusterObservation, stop?: string): Findings {
   if (cluster.unseen !== undefined) {
     found.push({ name: "logs", ...unknown(`not all logs were checked: ${cluster.unseen}`) });
   }
-  return { cluster, found };
+
+  const exact = (text: string): string => withExactLogs(text, cluster.named ?? []);
+  return {
+    cluster,
+    found: found.map((one) => ({ ...one, what: exact(one.what), fix: exact(one.fix) })),
+  };
 }

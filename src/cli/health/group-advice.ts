@@ -27,6 +27,14 @@ export function noConsumerAdvice(group: AdvisedGroup): string {
   );
 }
 
+export function stuckAdvice(group: AdvisedGroup): string {
+  const skip = seekCommand(group, "OFFSET");
+  return (
+    "its consumer may hang in a record, or fail there each time; " +
+    `repair and restart it, or skip records for good with ${skip}`
+  );
+}
+
 export function deletionAdvice({ isOfKafka, log, name }: AdvisedGroup): string {
   const group = nameInCommand(name);
   return isOfKafka

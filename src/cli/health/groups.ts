@@ -1,3 +1,4 @@
+import { isStuck } from "../../answers/stalls.ts";
 import { LogError } from "../../common/errors.ts";
 import { elapsedText } from "../../common/text/event-text.ts";
 import { logSuffix } from "../../common/log-hints.ts";
@@ -12,6 +13,7 @@ import {
   deletionAdvice,
   lostAdvice,
   stoppedAdvice,
+  stuckAdvice,
   noConsumerAdvice,
 } from "./group-advice.ts";
 import type { MetricsPage } from "./metrics-page.ts";
@@ -24,8 +26,8 @@ export interface GroupSample extends MetricSample {
   readonly page: MetricsPage;
 }
 
-/** The finding about a group whose metric of that name is above 0. */
-const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
+/** The finding about a group whose metric of that name is above 0, if there is one. */
+const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding | undefined>> = {
   balsa_group_stopped(sample) {
     const { group } = sample;
     const stopped = `log ${group.log}: ${groupText(group)} is stopped, because`;
@@ -49,6 +51,19 @@ const FINDINGS: Readonly<Record<string, (sample: GroupSample) => Finding>> = {
         `${groupText(group)} read them`,
       `${listAdvice(group)}; ${lostAdvice(group)}; then keep records for longer`,
     ),
+
+  balsa_group_stalled_seconds(sample) {
+    const { group, value } = sample;
+    if (!isStuck({ stalledMs: value * 1000 })) return undefined;
+    const records = pluralize(groupMetric(sample, "balsa_group_lag") ?? 0, "record");
+    const found = warning(
+      `log ${group.log}: ${groupText(group)} has stood still for ${elapsedText(value * 1000)}, ` +
+        `with a lag of ${records}`,
+      `${listAdvice(group)}; ${stuckAdvice(group)}`,
+    );
+    // The warning does not change the exit code, because a consumer may commit that rarely.
+    return { ...found, advisory: true };
+  },
 
   balsa_group_unattended(sample) {
     const { group } = sample;
@@ -98,11 +113,11 @@ function groupMetric({ labels, page }: GroupSample, metric: string): number | un
 
 /**
  * Reports groups that are stopped, that missed records because those were deleted, or that have
- * unread records but no member.
+ * unread records but no member or no progress.
  */
 export const checkGroups: Check = (cluster) => [
   ...Object.entries(FINDINGS).flatMap(([metric, finding]) =>
-    worstByLog(cluster, metric).map(finding),
+    worstByLog(cluster, metric).flatMap((sample) => finding(sample) ?? []),
   ),
   ...worstByLog(cluster, "balsa_kafka_positions_used_ratio").flatMap(positionSpaceFindings),
 ];

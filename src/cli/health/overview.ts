@@ -186,6 +186,7 @@ function groupRows(keeper: ClusterObservation): readonly GroupRow[] {
       isOfKafka,
       lag: valueOf("balsa_group_lag"),
       lagSeconds: valueOf("balsa_group_lag_seconds"),
+      stalledSeconds: valueOf("balsa_group_stalled_seconds"),
       members: valueOf("balsa_group_members"),
       lost: valueOf("balsa_group_lost_records"),
     };
@@ -200,6 +201,7 @@ function queueRows(log: ClusterObservation): readonly QueueRow[] {
     isUnconfirmed: isUnconfirmed(log),
     log: nameOf(log),
     lag: valueOfQueue(queue, "balsa_queue_lag"),
+    stalledSeconds: valueOfQueue(queue, "balsa_queue_stalled_seconds"),
     workers: valueOfQueue(queue, "balsa_queue_workers"),
     parked: valueOfQueue(queue, "balsa_queue_open_jobs", "parked"),
     dead: valueOfQueue(queue, "balsa_queue_closed_jobs_total", "deadLetters"),

@@ -3,6 +3,7 @@ import { elapsedText, sizeText } from "../../common/text/event-text.ts";
 import { nameInCommand } from "../../common/log-hints.ts";
 import { printable } from "../../common/text/printable.ts";
 import type { QueueDetails, QueueStop } from "../../answers/queue-info.ts";
+import { isStuck } from "../../answers/stalls.ts";
 import { pluralize } from "../output/numbers.ts";
 import {
   BUDGET_ADVICE,
@@ -13,6 +14,8 @@ import {
   parkedAdvice,
   pausedAdvice,
   stopText,
+  stuckAdvice,
+  stuckText,
   largerWindowAdvice,
 } from "../queues/queue-text.ts";
 import { type Check, critical, type Finding, warning } from "./finding.ts";
@@ -67,7 +70,7 @@ export function findingsOnQueue(queue: QueueMetrics, log: ClusterObservation): r
   };
 
   const stop = samples.find((one) => one.name === "balsa_queue_stopped" && one.value === 1);
-  const rules = [parkedJobs, fullWindow, overBudget, failingWorkers, pause, noWorker];
+  const rules = [parkedJobs, fullWindow, overBudget, failingWorkers, stall, pause, noWorker];
   const found =
     stop === undefined
       ? rules.flatMap((rule) => rule(facts) ?? [])
@@ -140,6 +143,16 @@ function failingWorkers({ details, name, valueOf, who }: Facts): Finding | undef
   const which = details && failingText(details);
   const fix = `${FAILING_ADVICE}; ${describeCommand(name)} shows the workers`;
   return warning(which === undefined ? what : `${what}: ${which}`, fix);
+}
+
+/**
+ * The warning does not change the exit code, because jobs may take that long, and `jobTimeoutMs`
+ * ends those that hang.
+ */
+function stall({ name, valueOf, who }: Facts): Finding | undefined {
+  const stalledMs = (valueOf("balsa_queue_stalled_seconds") ?? 0) * 1000;
+  if (!isStuck({ stalledMs })) return undefined;
+  return { ...warning(`${who} ${stuckText(stalledMs)}`, stuckAdvice(name)), advisory: true };
 }
 
 /**

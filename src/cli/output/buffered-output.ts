@@ -23,8 +23,16 @@ export class BufferedOutput {
   #chunk = Buffer.allocUnsafe(CHUNK_BYTES);
   #length = 0;
   readonly #full: Uint8Array[] = [];
+  #isFlushPlanned = false;
+  /** The planned flush that has begun, for as long as it waits for the reader. */
+  #flushing: Promise<void> | undefined;
 
   add(piece: Uint8Array | string): void {
+    if (typeof piece === "string" && 3 * piece.length <= this.#chunk.length - this.#length) {
+      this.#length += this.#chunk.write(piece, this.#length);
+      return;
+    }
+
     const bytes = typeof piece === "string" ? Buffer.from(piece) : piece;
     if (bytes.length > this.#chunk.length - this.#length) this.#turn();
     if (bytes.length > this.#chunk.length) this.#full.push(Uint8Array.from(bytes));
@@ -58,9 +66,31 @@ export class BufferedOutput {
     if (this.#full.length > 0) await this.flush();
   }
 
+  /**
+   * Writes when the event loop next turns, so that a burst shares one write.
+   * @returns a promise if the caller must wait for the reader before it adds more
+   */
+  flushSoon(): Promise<void> | undefined {
+    if (this.#isFlushPlanned) return this.#flushing;
+    this.#isFlushPlanned = true;
+    setImmediate(() => {
+      // No further flush is planned until this one has ended, so callers cannot pass a slow reader.
+      this.#flushing = this.#flushAll().then(() => {
+        this.#flushing = undefined;
+      });
+    });
+    return undefined;
+  }
+
+  async #flushAll(): Promise<void> {
+    while (this.#length > 0 || this.#full.length > 0) await this.flush();
+    this.#isFlushPlanned = false;
+  }
+
   async flush(): Promise<void> {
     this.#turn();
-    for (const bytes of this.#full.splice(0)) await write(bytes);
+    // Chunks are taken one at a time, so that they keep their order if two flushes overlap.
+    while (this.#full.length > 0) await write(this.#full.shift() as Uint8Array);
   }
 
   /** Resolves when all that was added has left the process. @throws the error of the system */

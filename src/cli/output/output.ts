@@ -4,6 +4,7 @@ import type { OfTopic } from "../../client/index.ts";
 import { printable, printableLines } from "../../common/text/printable.ts";
 import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
 import { exactName } from "../../common/partition-name.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { hasReaderLeft } from "./terminal.ts";
 
 export const OUTPUT_FORMATS = ["table", "json", "ndjson", "simple"] as const;
@@ -33,7 +34,7 @@ export async function printRows<Row>(
   columns: readonly Column<Row>[],
 ): Promise<void> {
   if (format === "json") return write(`${JSON.stringify(rows, undefined, 2)}\n`);
-  if (format === "ndjson") return write(rows.map((row) => `${JSON.stringify(row)}\n`).join(""));
+  if (format === "ndjson") return write(rows.map((row) => `${jsonLine(row)}\n`).join(""));
   if (format === "table") return write(asTable(rows, columns));
   return write(
     rows.map((row) => `${columns.map(({ value }) => String(value(row))).join("\t")}\n`).join(""),
@@ -146,7 +147,7 @@ export async function printVerdicts<Verdict>(
   for (const path of paths) {
     const verdict = await check(path);
     verdicts.push(verdict);
-    if (format === "ndjson") await write(`${JSON.stringify(verdict)}\n`);
+    if (format === "ndjson") await write(`${jsonLine(verdict)}\n`);
     else if (format !== "json") await writeText(textOf(verdict));
   }
   if (format === "json") await write(`${JSON.stringify({ paths: verdicts }, undefined, 2)}\n`);
@@ -165,7 +166,7 @@ export async function printObject(
   text: string,
 ): Promise<void> {
   if (format === "json") return write(`${JSON.stringify(object, undefined, 2)}\n`);
-  if (format === "ndjson") return write(`${JSON.stringify(object)}\n`);
+  if (format === "ndjson") return write(`${jsonLine(object)}\n`);
   return writeText(text.endsWith("\n") ? text : `${text}\n`);
 }
 

@@ -3,6 +3,7 @@ import { type FailureReport, reportOf } from "../failure.ts";
 import { type CommandLog, withOriginOfLog } from "../arguments/log-flag.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { printableLines } from "../../common/text/printable.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { paint, say, wantsColor } from "./terminal.ts";
 
 /**
@@ -28,7 +29,7 @@ function asJson(
     message: withLogFlag(message, log?.name),
     hint: hint && withLogFlag(hint, log?.name),
   };
-  return JSON.stringify({ error: { code, ...texts, retryable, outcome, ...details } });
+  return jsonLine({ error: { code, ...texts, retryable, outcome, ...details } });
 }
 
 function asText({ message, hint }: FailureReport, log?: CommandLog): readonly string[] {

@@ -1,5 +1,5 @@
 import type { Readable } from "node:stream";
-import { DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import type { Overview } from "../../common/scene/overview.ts";
 import type { LogSummary } from "../../common/scene/scene.ts";
 import { systemClock } from "../../common/system-ports.ts";
@@ -15,6 +15,7 @@ import { LiveQueues } from "./live-queues.ts";
 import { LiveSnapshots } from "./live-snapshots.ts";
 import { OverviewRounds } from "./overview-rounds.ts";
 import { requestErrorOf } from "./request-error.ts";
+import { ViewerRights } from "./viewer-rights.ts";
 
 /** A node that is paused must not hold up the list. */
 const ASK_TIMEOUT_MS = 1000;
@@ -28,6 +29,7 @@ export class LiveLogs implements ViewSource {
   readonly #connection: ClusterConnection;
   readonly #findNodes: () => Promise<readonly LiveNode[]>;
   readonly #processes: LocalProcesses | undefined;
+  readonly #rights: ViewerRights;
   readonly #default: LiveSource;
   /** The named logs that a page has asked for. */
   readonly #named = new Map<LogId, LiveSource>();
@@ -46,6 +48,7 @@ export class LiveLogs implements ViewSource {
     this.#connection = connection;
     this.#findNodes = findNodes;
     this.#processes = processes;
+    this.#rights = new ViewerRights(connection);
     this.#default = new LiveSource(connection, findNodes, processes);
     const connect = async () => connectPage(connection, await findNodes(), processes);
     this.queues = new LiveQueues(connect, managesQueues);
@@ -65,7 +68,11 @@ export class LiveLogs implements ViewSource {
     const byName = new Map(logs.map((log) => [log.name, log]));
     this.#ids = new Map([...byName].map(([name, { id }]) => [name, id]));
     if (failure === undefined && leaderOf(nodes) !== undefined) await this.#closeDeleted();
-    return [{ name: DEFAULT_LOG_NAME, nodes }, ...byName.values()].map((log) => ({
+
+    const all = [{ ...DEFAULT_LOG, nodes }, ...byName.values()];
+    const address = nodes.find(({ role }) => role !== "down")?.clientAddress;
+    const offered = address === undefined ? all : await this.#rights.fromFirstSeen(all, address);
+    return offered.map((log) => ({
       name: log.name,
       leader: leaderOf(log.nodes)?.nodeId,
       corruption: corruptionOf(log.nodes),

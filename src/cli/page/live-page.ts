@@ -101,7 +101,11 @@ export class LiveSource implements ViewSource {
   }
 
   async sceneAfter(cursor: string): Promise<ScenePart> {
-    return (await this.#stream()).after(cursor);
+    const part = (await this.#stream()).after(cursor);
+    // The scene would show nodes that do not answer.
+    const { refusal } = (await this.#watched()).cluster;
+    if (refusal === undefined) return part;
+    throw new RequestError(403, `you may not see the log ${this.name}: ${refusal.message}`);
   }
 
   async #stream(): Promise<SceneStream> {
@@ -250,7 +254,15 @@ export class LiveSource implements ViewSource {
     const sentMs = nowMs();
     const tell = (result: Pick<AppendRecord, "outcome" | "index" | "offset" | "code">) => {
       const to = this.#leader;
-      stream.add({ kind: "append", timeMs: nowMs(), sentMs, number, to, ...result });
+      stream.add({
+        kind: "append",
+        timeMs: nowMs(),
+        sentMs,
+        number,
+        to,
+        isClicked: true,
+        ...result,
+      });
     };
     try {
       const record = { value: `from the page: ${number}` };

@@ -15,6 +15,7 @@ import {
   type TestRecordingHead,
 } from "../../common/scene/test-recording.ts";
 import type { TraceEvent } from "../../common/trace.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import type { Fault } from "../../sim/observations/history.ts";
 import type { RunOptions } from "../../sim/options.ts";
 import { parseObject } from "../../sim/campaign/trace-file.ts";
@@ -130,7 +131,7 @@ function openTest(run: RecordedRun, events: readonly RunEvent[]): OpenedRecordin
 }
 
 export function sceneSource(scene: readonly (SceneHead | SceneRecord)[]): ViewSource {
-  const lines = () => Readable.from(scene.map((record) => `${JSON.stringify(record)}\n`));
+  const lines = () => Readable.from(scene.map((record) => `${jsonLine(record)}\n`));
   return { scene: async () => lines() };
 }
 
@@ -179,14 +180,22 @@ export class SceneRecorder {
   }
 
   #put(line: SceneHead | SceneRecord): void {
-    if (!this.#output.errored) this.#output.write(`${JSON.stringify(line)}\n`);
+    if (!this.#output.errored) this.#output.write(`${jsonLine(line)}\n`);
   }
 }
+
+/** The events of a recording are all kept in memory, where they take several times their text. */
+const MAX_RECORDING_BYTES = 500 << 20;
 
 async function linesOf<T>(
   file: string,
   isWanted: (line: Readonly<Record<string, unknown>>) => boolean,
 ): Promise<T[]> {
+  if ((await stat(file)).size > MAX_RECORDING_BYTES) {
+    const fault = `is larger than ${MAX_RECORDING_BYTES >> 20} MiB`;
+    throw invalidValue(file, fault, "show its beginning: head -c 100M FILE > PART");
+  }
+
   const found: T[] = [];
   for await (const text of readLines(createReadStream(file))) {
     const line = parseObject(text);
@@ -195,13 +204,8 @@ async function linesOf<T>(
   return found;
 }
 
-/**
- * The first line is limited, because a file that is not a recording may have no line end at all.
- */
-const MAX_FIRST_LINE_BYTES = 16 << 20;
-
 async function firstLineOf(file: string): Promise<string> {
-  const input = createReadStream(file, { end: MAX_FIRST_LINE_BYTES });
+  const input = createReadStream(file);
   try {
     for await (const line of readLines(input)) return line;
     return "";

@@ -1,3 +1,4 @@
+import { jsonLine } from "../../common/text/json-line.ts";
 import type { Job } from "../../client/index.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import type { JobInput } from "./job-processes.ts";
@@ -43,7 +44,7 @@ export function jobInputOf(
   };
 
   if (!asJson) return { env, stdin: value ?? new Uint8Array(0) };
-  return { env, stdin: Buffer.from(`${JSON.stringify(recordJson(job))}\n`) };
+  return { env, stdin: Buffer.from(`${jsonLine(recordJson(job))}\n`) };
 }
 
 /** A key that is cut or converted could be mistaken for another one, so it is left out. */

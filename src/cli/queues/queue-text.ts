@@ -6,6 +6,7 @@ import { nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import { printable } from "../../common/text/printable.ts";
 import { ageText } from "../../common/text/quantity.ts";
 import { sourceText } from "../../answers/group-position.ts";
+import { isStuck, stalledText } from "../../answers/stalls.ts";
 import { pluralize } from "../output/numbers.ts";
 import { asTable, type Column } from "../output/output.ts";
 import { rateText } from "./rate.ts";
@@ -64,6 +65,17 @@ export function largerWindowAdvice(name: string | undefined, window: number): st
   return `\`balsa queue set ${nameInCommand(name)} --window ${wider}\` makes room for later jobs`;
 }
 
+export function stuckText(stalledMs: number | undefined): string {
+  return `has let a job wait for ${stalledText({ stalledMs })} behind jobs that do not end`;
+}
+
+export function stuckAdvice(name: string | undefined): string {
+  return (
+    `\`balsa queue describe ${nameInCommand(name)} --only running\` shows those jobs; ` +
+    "restart a worker that hangs, or add workers if the jobs take that long"
+  );
+}
+
 export const OVER_BUDGET =
   "opens no further job, because all queues together have too many open jobs";
 export const BUDGET_ADVICE =
@@ -90,6 +102,7 @@ export function adviceOn(queue: QueueInfo): readonly string[] {
   if (stop !== undefined) advice.push(`it is stopped, because ${stop.why}; ${stop.fix}`);
   if (paused) advice.push(`it is paused; ${pausedAdvice(name)}`);
   if (parked > 0) advice.push(`it has ${pluralize(parked, "parked job")}; ${parkedAdvice(name)}`);
+  if (isStuck(queue)) advice.push(`it ${stuckText(queue.stalledMs)}; ${stuckAdvice(name)}`);
   if (failing !== undefined) advice.push(`${failing}; ${FAILING_ADVICE}`);
   if (overBudget && queue.lag > queue.running + queue.waiting + parked) {
     advice.push(`it ${OVER_BUDGET}; ${BUDGET_ADVICE}`);
@@ -102,6 +115,8 @@ function lagText({ lag, source }: QueueInfo): string {
   return source === "" || source === null ? "-" : formatCount(lag);
 }
 
+const STALLED: Column<QueueInfo> = { header: "STALLED", align: "right", value: stalledText };
+
 function noteOn({ delayed, paused, rate, stopped, unconfirmed }: QueueInfo): string {
   const notes = [
     stopped && "stopped",
@@ -113,7 +128,7 @@ function noteOn({ delayed, paused, rate, stopped, unconfirmed }: QueueInfo): str
   return notes.filter(Boolean).join(", ");
 }
 
-/** The source and the note are shown only if a queue has one. */
+/** The source, the stall and the note are shown only if a queue has one. */
 export function queueColumns(queues: readonly QueueInfo[]): readonly Column<QueueInfo>[] {
   const number = (header: string, of: (queue: QueueInfo) => number): Column<QueueInfo> => {
     return { header, align: "right", value: (queue) => formatCount(of(queue)) };
@@ -131,6 +146,7 @@ export function queueColumns(queues: readonly QueueInfo[]): readonly Column<Queu
     { header: "ORDER", value: ({ order }) => order ?? "any" },
     number("WINDOW", ({ window }) => window),
     ...(hasSources ? [{ header: "SOURCE", value: sourceText }] : []),
+    ...(queues.some(({ stalledMs }) => stalledMs) ? [STALLED] : []),
     ...(queues.some(noteOn) ? [{ header: "NOTE", value: noteOn }] : []),
   ];
 }
@@ -220,6 +236,7 @@ function summaryOf(queue: QueueDetails, { log, nowMs }: Showing): (readonly [str
     ["lag", lagText(queue)],
     ["open", open.join(", ")],
     ["oldest due", dueFor],
+    ["stalled", queue.stalledMs === undefined ? undefined : `for ${stalledText(queue)}`],
     ["window", withLogFlag(windowText(queue), log)],
     ["rate", rate && `at most ${rateText(rate)}`],
     ["closed", closed.join(", ")],

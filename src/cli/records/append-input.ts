@@ -2,10 +2,16 @@ import type { Readable } from "node:stream";
 import type { Batch } from "../../client/producer/import.ts";
 import type { AppendInput } from "../../client/index.ts";
 import { invalid } from "../../common/errors.ts";
-import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_RECORD_BYTES } from "../../common/limits.ts";
+import {
+  MAX_BATCH_BYTES,
+  MAX_BATCH_RECORDS,
+  MAX_RECORD_BYTES,
+  MAX_RECORD_HEADERS,
+} from "../../common/limits.ts";
 import { JsonObjects } from "../../input/json-objects.ts";
 import type { JsonRecords } from "../../input/json-records.ts";
 import { asUtf8, beginsLikeGzip, TextLines } from "../../input/input-encoding.ts";
+import { tooManyHeaders } from "../../wire/records/header-limit.ts";
 import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import { recordSize } from "../../wire/records/record-batch.ts";
 import { batchRecordOf, type RecordInput as Input } from "../../wire/records/record-lines.ts";
@@ -207,11 +213,14 @@ class Gatherer {
     const input = this.#json === undefined ? this.#split(line, name) : this.#json.read(line, name);
     if (input === undefined) return;
     const { key, value, headers = this.#headers, createTime } = input;
-    const size = recordSize(batchRecordOf({ key, value, headers, createTime }));
+    const record = batchRecordOf({ key, value, headers, createTime });
+    const size = recordSize(record);
     if (size > MAX_RECORD_BYTES) {
       yield* this.rest();
       throw tooLarge(name, line, size);
     }
+    if (record.headers.length > MAX_RECORD_HEADERS) throw tooManyHeaders(name);
+
     if (this.#bytes + size > BATCH_BYTES) yield* this.rest();
     this.#batch.push({ key, value: value ?? null, headers, createTime });
     this.#bytes += size;

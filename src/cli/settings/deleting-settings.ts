@@ -4,7 +4,7 @@ import type { DeletingSetting, SettingName } from "../../common/log-settings.ts"
 import { formatDuration } from "../../common/text/quantity.ts";
 import { effectNotes } from "../../runtime/config/setting-effects.ts";
 import { compacts, deletes } from "../../statemachine/settings.ts";
-import { valueText } from "./settings-text.ts";
+import { settingKey, valueText } from "./settings-text.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 
@@ -72,6 +72,27 @@ export function deletionsBy(before: LogSettings, after: LogSettings): readonly D
 export function notesOn(given: Partial<LogSettings>, settings: LogSettings): readonly string[] {
   const effects = effectNotes(Object.keys(given) as SettingName[], settings);
   return [retentionNote(given, settings) ?? [], effects.map(({ message }) => message)].flat();
+}
+
+/** Describes the settings besides the `given` ones that make a log delete records. */
+export function unaskedDeletions(
+  given: Partial<LogSettings>,
+  settings: LogSettings,
+): string | undefined {
+  const limit = (name: Limit): string | false =>
+    deletes(settings) && settings[name] !== null && valueText(name, settings[name]);
+  const [age, size] = [limit("retentionMs"), limit("retentionBytes")];
+  const effects: readonly (readonly [SettingName, string | false])[] = [
+    ["cleanupPolicy", compacts(settings) && "all records of a key but the newest"],
+    ["retentionMs", age && `records that are older than ${age}`],
+    ["retentionBytes", size && `the oldest records beyond ${size}`],
+  ];
+
+  const unasked = effects.filter(([name, records]) => records !== false && !(name in given));
+  if (unasked.length === 0) return undefined;
+  const values = unasked.map(([name]) => `${settingKey(name)}=${valueText(name, settings[name])}`);
+  const deleted = unasked.map(([, records]) => records);
+  return `${values.join(" ")}, so it deletes ${deleted.join(", and ")}`;
 }
 
 /**

@@ -1,6 +1,7 @@
-import { readFileSync, realpathSync, rmSync, statSync } from "node:fs";
+import { realpathSync, rmSync, statSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import type { ProcessIdentity } from "../../storage/system/process-identity.ts";
 
 export type ProcessState = "running" | "paused" | "stopping" | "down";
@@ -69,7 +70,7 @@ function originOf(file: string): Origin {
 /** Returns undefined for a file that was copied from another folder, whose cluster it describes. */
 export function readClusterFile(path: string): ClusterFile | undefined {
   try {
-    const file = JSON.parse(readFileSync(path, "utf8")) as ClusterFile & { origin: Origin };
+    const file = JSON.parse(readTextFileSync(path)) as ClusterFile & { origin: Origin };
     const here = originOf(path);
     const { origin } = file;
     const isOwn = origin.path === here.path || origin.inode === here.inode;

@@ -1,7 +1,7 @@
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
-import { textOf } from "../../common/text-decoder.ts";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import { variablesIn } from "../../runtime/config/variables.ts";
 import { invalidValue } from "../failure.ts";
 
@@ -34,9 +34,9 @@ export function requireEnvFileApplied(directory: string, commands: readonly stri
 function readEnvFile(path: string): NodeJS.Dict<string> {
   try {
     // Python may have a folder of this name, and a password manager a pipe.
-    return statSync(path).isFile() ? { ...parseEnv(textOf(readFileSync(path))) } : {};
+    return statSync(path).isFile() ? { ...parseEnv(readTextFileSync(path)) } : {};
   } catch {
-    // There is no file that this user may read.
+    // There is no text file that this user may read.
     return {};
   }
 }

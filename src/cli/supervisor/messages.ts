@@ -1,6 +1,7 @@
 import { X509Certificate } from "node:crypto";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import { messageOf } from "../../common/realms.ts";
 import { certificateName } from "../../wire/tls/certificates.ts";
 import { LineOutput, missingLines } from "../../server/line-output.ts";
@@ -115,7 +116,7 @@ function clientIn(directory: string): string | undefined {
   return paths.find((path) => {
     if (!existsSync(`${path}.key`)) return false;
     try {
-      const { subjectAltName } = new X509Certificate(readFileSync(`${path}.crt`));
+      const { subjectAltName } = new X509Certificate(readTextFileSync(`${path}.crt`));
       return certificateName(subjectAltName)?.kind === "client";
     } catch {
       // The file is not a certificate.

@@ -1,6 +1,7 @@
-import { existsSync, readFileSync, rmdirSync, rmSync } from "node:fs";
+import { existsSync, rmdirSync, rmSync } from "node:fs";
 import { rename, writeFile } from "node:fs/promises";
 import { join, relative, resolve } from "node:path";
+import { readTextFileSync } from "../../common/system-text-file.ts";
 import { removeGitIgnore } from "../../server/git-ignore.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import {
@@ -34,10 +35,7 @@ export async function writeLastRun(
 
 function readLastRun(directory: string): ReadonlyMap<string, string> {
   try {
-    const places = JSON.parse(readFileSync(lastRunPath(directory), "utf8")) as Record<
-      string,
-      string
-    >;
+    const places = JSON.parse(readTextFileSync(lastRunPath(directory))) as Record<string, string>;
     return new Map(Object.entries(places).map(([name, path]) => [name, resolve(directory, path)]));
   } catch {
     // `cluster up` has not run here.

@@ -56,6 +56,8 @@ export class Supervisor {
   #publishAgain: NodeJS.Timeout | undefined;
   readonly #nodes: ManagedNode[];
   readonly #actions: NodeActions;
+  /** The nodes that a click on the page is starting. */
+  readonly #startedByPage = new Set<ManagedNode>();
   /** Reads the Procfile again. */
   readonly #readAgain: () => Promise<LocalCluster>;
   readonly #token = randomBytes(16).toString("hex");
@@ -293,16 +295,24 @@ export class Supervisor {
     const known = PAGE_VERBS.get(verb);
     if (known === undefined) throw new RequestError(400, `"${verb}" is not an action on a node`);
 
+    // The page may show the past, or another tab may have been faster. `restart` would stop the
+    // node first.
+    const started = known === "restart" ? node : undefined;
+    if (started !== undefined && (started.isUp || this.#startedByPage.has(started))) return;
+
     // The user may click "reconnect" (`heal`) on a node that was not isolated itself. If such a
     // node has cut links, the cause must be that other nodes are isolated. So all nodes are
     // reconnected.
     const isForAll = node === undefined || (known === "heal" && !node.isIsolated);
     const page = { signal: new AbortController().signal, progress: () => undefined };
+    if (started !== undefined) this.#startedByPage.add(started);
     try {
       await this.#act({ verb: known, nodes: isForAll ? [] : [node.name] }, page);
     } catch (thrown) {
       const { message, hint } = reportOf(thrown);
       throw new RequestError(409, hint === undefined ? message : `${message}: ${hint}`);
+    } finally {
+      if (started !== undefined) this.#startedByPage.delete(started);
     }
   }
 

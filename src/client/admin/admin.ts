@@ -130,8 +130,8 @@ export interface Admin extends QueueAdmin {
   /** Lists the named producers and groups of the log. Fails unless a majority confirms the list. */
   names(options?: MemberOptions): Promise<Names>;
   /**
-   * Sets the position of a group, and creates the group if it is new. Its members restart at that
-   * position. Resolves with the offset of the next record.
+   * Sets the position of a group, at which its members restart. A new group needs `create`.
+   * Resolves with the offset of the next record.
    */
   seekGroup(group: string, from: From, options?: SeekGroupOptions): Promise<number>;
   /** Deletes a named producer or a group, together with its stored positions. */
@@ -173,7 +173,7 @@ const SIGNATURES: Signatures<Admin> = {
   seekGroup: [
     true,
     FROM_NAMES,
-    { source: true, kafka: "boolean", create: "boolean", ...CALL_OPTIONS },
+    { source: true, kafka: "boolean", create: "boolean", dryRun: "boolean", ...CALL_OPTIONS },
   ],
   forgetName: [true, true, CALL_OPTIONS],
   segments: [

@@ -1,4 +1,6 @@
 import { LogError } from "../../common/errors.ts";
+import { otherSource, unknownGroup } from "../../common/log-errors.ts";
+import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
 import type { GroupActivity } from "../../common/scene/scene.ts";
@@ -67,6 +69,8 @@ export interface SeekGroupOptions extends CallOptions {
   readonly kafka?: boolean | undefined;
   /** If true, a group that does not exist is created. Otherwise the call fails. */
   readonly create?: boolean | undefined;
+  /** If true, the call only returns the offset at which the group would continue. */
+  readonly dryRun?: boolean | undefined;
 }
 
 export interface Names {
@@ -94,9 +98,13 @@ export async function seekGroup(
     const sourceId = source === context ? undefined : await logIdOf(source, options);
     const nextOffset = await startOffset(source, from, options);
     const request = { group, nextOffset, sourceId, create: options.create };
-    await callCluster(context, "change", "SeekGroup", request, options);
+    if (options.dryRun !== true) {
+      await callCluster(context, "change", "SeekGroup", request, options);
+    }
     return nextOffset;
   };
+
+  if (options.dryRun === true) return seekIn(await sourceToSeek(context, group, options));
 
   try {
     return await seekIn(sourceContext(context, options.source));
@@ -111,6 +119,25 @@ export async function seekGroup(
   }
 }
 
+/** Returns the log that a seek would use, and fails where the leader would refuse the seek. */
+async function sourceToSeek(
+  context: ClientContext,
+  group: string,
+  options: SeekGroupOptions,
+): Promise<ClientContext> {
+  const answer = await confirmedNames(context, options);
+  const given = sourceContext(context, options.source);
+  if (!answer.names.some(({ kind, name }) => kind === "group" && name === group)) {
+    if (options.create === true) return given;
+    throw errorAbout(context.binding.nameInHints, unknownGroup(group, false));
+  }
+
+  const stored = storedSource(context, group, answer);
+  if (options.source === undefined) return stored;
+  if (given.binding.name === stored.binding.name) return given;
+  throw errorAbout(context.binding.nameInHints, otherSource(group));
+}
+
 async function seekKafkaGroup(
   context: ClientContext,
   kafkaGroup: string,
@@ -122,7 +149,13 @@ async function seekKafkaGroup(
   const sourceId = await logIdOf(topic, options);
   const nextOffset = await startOffset(topic, from, options);
   const request = { group: "", kafkaGroup, nextOffset, sourceId, create: options.create };
-  await callCluster(context.forLog(DEFAULT_LOG_NAME), "change", "SeekGroup", request, options);
+
+  const keeper = context.forLog(DEFAULT_LOG_NAME);
+  if (options.dryRun !== true) await callCluster(keeper, "change", "SeekGroup", request, options);
+  else if (options.create !== true) {
+    const { kafkaGroups } = namesOf(await confirmedNames(keeper, options));
+    if (!kafkaGroups.some(({ name }) => name === kafkaGroup)) throw unknownGroup(kafkaGroup, true);
+  }
   return nextOffset;
 }
 

@@ -44,9 +44,8 @@ export async function triggerSnapshot(
   const waitMs = Math.min(Math.floor(timeoutMs / 2), MAX_CLEANUP_WAIT_MS);
   const answer = await callCluster(context, "change", "TriggerSnapshot", { waitMs }, options);
   const snapshot = answer as TriggeredSnapshot;
-  const { name } = context.binding;
-  if (name === DEFAULT_LOG_NAME) return snapshot;
-  const explanation = withLogFlag(snapshot.cleanup.explanation, name);
+  if (context.binding.name === DEFAULT_LOG_NAME) return snapshot;
+  const explanation = withLogFlag(snapshot.cleanup.explanation, context.binding.nameInHints);
   return { ...snapshot, cleanup: { ...snapshot.cleanup, explanation } };
 }
 

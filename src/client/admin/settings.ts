@@ -8,12 +8,7 @@ import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages
 import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
 import { checkIsGiven } from "../producer/append-arguments.ts";
 import { shownOption } from "../shown-values.ts";
-import {
-  callCluster,
-  type CallOptions,
-  type ClientContext,
-  openScope,
-} from "../connection/calls.ts";
+import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { atConfirmedLeader } from "./member-calls.ts";
 
 export function confirmedSettings(
@@ -26,17 +21,6 @@ export function confirmedSettings(
     // A new log has no settings until its first leader stores them. UNAVAILABLE causes a retry.
     throw new LogError("UNAVAILABLE", "no leader has stored the settings of the log yet");
   });
-}
-
-/** Returns the settings as any member has them. That needs no leader, unless the log is new. */
-export async function localSettings(
-  context: ClientContext,
-  options: CallOptions,
-): Promise<LogSettings> {
-  using scope = openScope(context, options);
-  const within = { ...options, signal: scope.signal };
-  const { settings } = await callCluster(context, "read", "GetSettings", {}, within);
-  return settings === null ? await confirmedSettings(context, within) : fromWireSettings(settings);
 }
 
 function fromWireSettings(wire: WireLogSettings): LogSettings {

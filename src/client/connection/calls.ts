@@ -174,7 +174,7 @@ export async function callCluster<Name extends UnaryName>(
       }
     }
   } catch (thrown) {
-    throw withOutcome(errorAbout(binding.name, LogError.from(thrown)), maybeDone);
+    throw withOutcome(errorAbout(binding.nameInHints, LogError.from(thrown)), maybeDone);
   }
 }
 

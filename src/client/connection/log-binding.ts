@@ -3,7 +3,12 @@ import { copyError, LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
-import { namesOnePartition, needsPartition, storedName } from "../../common/partition-name.ts";
+import {
+  exactName,
+  namesOnePartition,
+  needsPartition,
+  storedName,
+} from "../../common/partition-name.ts";
 import type { Scheduler, SinceCongested } from "../../common/ports.ts";
 import { Scope } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
@@ -51,6 +56,11 @@ export class LogBinding {
   /** Undefined until the name is resolved. */
   get id(): LogId | undefined {
     return this.#id;
+  }
+
+  /** The name for the commands that a hint advises: `orders@0` if `orders` has more partitions. */
+  get nameInHints(): string {
+    return this.#partitions > 1 ? exactName(this.name) : this.name;
   }
 
   get isResolved(): boolean {
@@ -108,9 +118,9 @@ export class LogBinding {
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
     if (error.code !== "LOG_NOT_FOUND") {
-      return errorAbout(this.name, this.#cluster.failed(address, error));
+      return errorAbout(this.nameInHints, this.#cluster.failed(address, error));
     }
-    if (reasonOf(error) !== "deletedLogId") return errorAbout(this.name, error);
+    if (reasonOf(error) !== "deletedLogId") return errorAbout(this.nameInHints, error);
     return copyError(error, { message: deletedLog(this.name).message });
   }
 

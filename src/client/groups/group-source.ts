@@ -26,6 +26,8 @@ export function storedSource(
 ): ClientContext {
   const { source } = names.find(({ kind, name }) => kind === "group" && name === group) ?? {};
   if (!source) return context;
-  if (source.name === undefined) throw errorAbout(context.binding.name, deletedSource(group));
+  if (source.name === undefined) {
+    throw errorAbout(context.binding.nameInHints, deletedSource(group));
+  }
   return context.forLog(exactName(source.name), source.id || undefined);
 }

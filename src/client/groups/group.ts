@@ -266,6 +266,19 @@ export class LogGroup<V> implements GroupConsumer<V> {
     );
   }
 
+  /** Works like `batches`, but `split` divides each array. It is for `balsa tail --group`. */
+  parts(
+    split: (records: LogRecord<V>[]) => Iterable<LogRecord<V>[]>,
+  ): AsyncGenerator<LogRecord<V>[], void, void> {
+    return interruptible((ended) =>
+      this.#loop(ended, async function* (tail) {
+        for await (const records of tail.batchesUntil(ended, { maxRecords: DEFAULT_MAX_RECORDS })) {
+          yield* split(records);
+        }
+      }),
+    );
+  }
+
   async *#loop<Item extends Processed>(
     ended: AbortSignal,
     itemsOf: (tail: TailIterator<V>) => AsyncIterable<Item>,
@@ -485,7 +498,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
         this.#abandonedCalls++;
         void ended.then(() => this.#abandonedCalls--);
         const error = abandonedCallError(LogError.from(signal.reason), this.#member.lastFailure);
-        reject(errorAbout(this.#context.binding.name, error));
+        reject(errorAbout(this.#context.binding.nameInHints, error));
       };
       if (signal.aborted) abandon();
       else signal.addEventListener("abort", abandon);
@@ -611,7 +624,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       const error = LogError.from(thrown);
       const hint = error.hint ?? "the group may have moved: `balsa group list` shows where it is";
       const reported = maybeMoved ? copyError(error, { outcome: "unknown", hint }) : error;
-      throw errorAbout(this.#context.binding.name, reported);
+      throw errorAbout(this.#context.binding.nameInHints, reported);
     }
   }
 
@@ -655,7 +668,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
       const error = LogError.from(thrown);
       if (signal.aborted || !isFinal(error)) turn.givenUp ??= next;
       const outcome = maybeWritten ? "unknown" : error.outcome;
-      throw errorAbout(this.#context.binding.name, copyError(error, { outcome }));
+      throw errorAbout(this.#context.binding.nameInHints, copyError(error, { outcome }));
     }
   }
 
@@ -715,7 +728,7 @@ function undecodable(
 ): LogError {
   const seek = withLogFlag(
     `\`balsa group seek ${nameInCommand(group)} --to ${offset + 1}\``,
-    binding.name,
+    binding.nameInHints,
   );
   return copyError(error, {
     cause: error.cause,

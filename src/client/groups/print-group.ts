@@ -1,22 +1,24 @@
 import { LogError } from "../../common/errors.ts";
 import { within } from "../../common/scope.ts";
-import type { GroupConsumer, GroupOptions } from "./group.ts";
+import type { GroupConsumer, GroupOptions, LogGroup } from "./group.ts";
 import type { Log } from "../log.ts";
 import type { LogRecord } from "../record.ts";
 
 /** The destination to which the records of a group are printed. */
 export interface RecordOutput {
-  /** Resolves when all bytes of the record have left the process. Rejects if they cannot. */
-  write(record: LogRecord): Promise<void>;
+  /** Records share a write up to about this size. */
+  readonly maxBytes: number;
+  /** Resolves when all bytes of the records have left the process. Rejects if they cannot. */
+  write(records: readonly LogRecord[]): Promise<void>;
 }
 
 export interface PrintOptions
   extends Pick<GroupOptions, "from" | "key" | "keyPrefix" | "onSkipped" | "onTrimmed"> {
   /** The number of records to print, 1 or more. If omitted, there is no limit. */
   readonly count?: number | undefined;
-  /** Stops printing after the current record. */
+  /** Stops printing after the current write. */
   readonly signal?: AbortSignal | undefined;
-  /** Stops waiting for a pending write, whose record is then delivered again. Default: `signal`. */
+  /** Stops waiting for a pending write, whose records then come again. Default: `signal`. */
   readonly abandon?: AbortSignal | undefined;
 }
 
@@ -32,23 +34,49 @@ export async function printGroup(
   { abandon: given, count, ...options }: PrintOptions = {},
 ): Promise<void> {
   const abandon = given ?? options.signal ?? new AbortController().signal;
-  await using group = client.group(name, options);
+  await using group = client.group(name, options) as LogGroup<Uint8Array>;
 
   let printed: LogRecord | undefined;
   let left = count ?? Number.POSITIVE_INFINITY;
-  // The group commits a record only when the loop has asked for the next one.
-  for await (const record of group) {
+  // The group commits the records of a write only when the loop has asked for the next ones.
+  for await (const part of group.parts((records) => inWrites(records, output.maxBytes))) {
+    const records = part.slice(0, left);
     try {
-      await within(abandon, output.write(record));
+      await within(abandon, output.write(records));
     } catch (thrown) {
       if (abandon.aborted) break;
       throw thrown;
     }
-    printed = record;
-    if (--left === 0) return await group.commit(record);
+    printed = records.at(-1);
+    left -= records.length;
+    if (left === 0) return await group.commit(printed);
   }
 
   if (printed !== undefined) await commitUnlessReplaced(group, printed);
+}
+
+function* inWrites(records: LogRecord[], maxBytes: number): Generator<LogRecord[]> {
+  let part: LogRecord[] = [];
+  let bytes = 0;
+  for (const record of records) {
+    const size = printedSize(record);
+    if (part.length > 0 && bytes + size > maxBytes) {
+      yield part;
+      [part, bytes] = [[], 0];
+    }
+    part.push(record);
+    bytes += size;
+  }
+  yield part;
+}
+
+/** An estimate of the bytes that the numbers and names of a record take in JSON. */
+const PRINTED_OVERHEAD_BYTES = 128;
+
+function printedSize({ headers, key, value }: LogRecord): number {
+  let size = PRINTED_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
+  for (const [name, text] of headers) size += name.length + text.length + '"":"",'.length;
+  return size;
 }
 
 /** Commits the record. Unlike `close`, this function reports a failed commit. */

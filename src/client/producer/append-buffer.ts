@@ -4,6 +4,7 @@ import { type Deferred, deferred } from "../../common/promises.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import { shownOption } from "../shown-values.ts";
 import type { AppendExpectation } from "./conditions.ts";
+import { SegmentRoom } from "./segment-room.ts";
 import type { Names } from "../usage-warnings.ts";
 import type { Codec } from "../record.ts";
 
@@ -179,6 +180,7 @@ interface Waiter extends Deferred<void> {
  * batches in the order of their sequences. Every append is settled exactly once.
  */
 export class AppendBuffer {
+  readonly segments = new SegmentRoom();
   readonly #limits: ProducerLimits;
   readonly #outcomes: AppendOutcomes;
   #queue: PendingAppend[] = [];
@@ -251,6 +253,18 @@ export class AppendBuffer {
     return this.#conditional !== undefined && this.#sent.has(this.#conditional);
   }
 
+  /** How many records of one more append fit into the segment in which it would begin. */
+  get segmentRoom(): number {
+    return this.#roomAfter(this.#queuedRecords);
+  }
+
+  #roomAfter(queuedRecords: number): number {
+    if (!this.segments.isLimited) return Number.POSITIVE_INFINITY;
+    let ahead = queuedRecords;
+    for (const { recordCount } of this.#sent.values()) ahead += recordCount;
+    return this.segments.after(ahead);
+  }
+
   /** Records that the log has all records below `sequence`. Call it before anything is sent. */
   continueAt(sequence: number): void {
     this.#firstNew = sequence;
@@ -293,7 +307,8 @@ export class AppendBuffer {
    * its own, because the first copies of several appends may be in different entries.
    */
   take(): SentBatch | undefined {
-    const { batchBytes, batchRecords } = this.#limits;
+    const { batchBytes } = this.#limits;
+    const batchRecords = Math.min(this.#limits.batchRecords, this.#roomAfter(0));
     let start = this.#head;
     let first: PendingAppend | undefined;
     let bytes = 0;
@@ -371,6 +386,7 @@ export class AppendBuffer {
     const isPlaced = index > 0;
     if (isPlaced) {
       this.#acknowledgedEnd = Math.max(this.#acknowledgedEnd, offset + batch.recordCount);
+      this.segments.acknowledged(offset + batch.recordCount);
     }
 
     let next = offset;

@@ -256,9 +256,11 @@ export class AppendStream {
     this.#call.cancel();
   }
 
-  #receive({ opened, acks, failures }: AppendStreamResponse): void {
+  #receive(response: AppendStreamResponse): void {
     if (this.#over) return;
+    const { opened, acks, failures } = response;
     this.heardMs = this.#clock.nowMs();
+    this.#buffer.segments.told(response);
 
     if (opened !== null) {
       this.#isOpen = true;

@@ -151,7 +151,7 @@ export class DelayLimit {
       }
     }
 
-    if (delayMs >= keptMs) throw errorAbout(binding.name, beyondRetention(delayMs, keptMs));
+    if (delayMs >= keptMs) throw errorAbout(binding.nameInHints, beyondRetention(delayMs, keptMs));
   }
 
   /**

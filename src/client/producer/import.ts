@@ -11,7 +11,7 @@ import { isOutage } from "../connection/retries.ts";
 import { SkippedRecords } from "./skipped-records.ts";
 import { TimeSlice } from "../time-slice.ts";
 
-/** Records that are written together or not at all. */
+/** Records that are written together or not at all, unless the import `fillsSegments`. */
 export type Batch = readonly AppendInput[];
 
 export interface ImportOptions extends DelayOptions {
@@ -29,8 +29,8 @@ export interface ImportOptions extends DelayOptions {
   /** Nothing is written unless this is the offset of the newest record of the first key. */
   readonly expectLastKeyOffset?: number | null | undefined;
   readonly recordsPerSecond?: number | undefined;
-  /** Batches are joined into one entry only up to this many records. */
-  readonly batchRecords?: number | undefined;
+  /** Whether to cut batches where the segments of a log with `segment.records` end. */
+  readonly fillsSegments?: boolean | undefined;
   /** The import stops reading while this many bytes are unacknowledged. Default 16 MiB. */
   readonly maxBufferedBytes?: number | undefined;
   /**
@@ -83,6 +83,10 @@ export interface ImportResult {
 const MAX_BUFFERED_BYTES = 16 << 20;
 const INTERRUPT_GRACE_MS = 2_000;
 const REOPEN_MS = 100;
+/** An import waits at most this long to learn where segments end, since it can do without. */
+const SEGMENT_ROOM_TIMEOUT_MS = 2_000;
+/** A short `silenceMs` shortens that wait to this share of itself. */
+const SEGMENT_ROOM_TIME_SHARE = 0.2;
 
 /** Without `read`, an import cannot compare what it skips. */
 type ImportLog = Pick<Log, "producer"> & Partial<Pick<Log, "read">>;
@@ -100,7 +104,6 @@ export async function importRecords(
   await using producer = client.producer({
     name: options.name,
     stopOnFailure: true,
-    batchRecords: options.batchRecords,
     // The import limits the buffer itself, so the producer need never refuse an append.
     maxBufferedBytes: Number.MAX_SAFE_INTEGER,
   });
@@ -201,13 +204,42 @@ class Import {
           throw partlyKnown();
         }
 
-        await this.#nextTurn();
-        if (signal.aborted) throw signal.reason;
-        this.#send(known === 0 ? read : read.slice(known));
+        await this.#sendInPieces(known === 0 ? read : read.slice(known));
       }
     } finally {
       input.return().catch(() => undefined);
     }
+  }
+
+  async #sendInPieces(batch: Batch): Promise<void> {
+    const { signal } = this.#reading;
+    const producer = this.#producer;
+    const { expectLastKeyOffset, expectNextOffset, fillsSegments } = this.#options;
+    // A condition holds back other writers only for its own batch, which therefore stays whole.
+    const hasCondition = expectNextOffset !== undefined || expectLastKeyOffset !== undefined;
+    const mayCut = fillsSegments === true && !(hasCondition && this.#skipped + this.#sent === 0);
+    const cutter =
+      mayCut && batch.length > 1 && producer instanceof LogProducer ? producer : undefined;
+
+    for (let at = 0; at < batch.length; ) {
+      await this.#nextTurn();
+      if (cutter !== undefined && this.#pending.length === 0) await this.#learnSegmentRoom(cutter);
+      if (signal.aborted) throw signal.reason;
+
+      const room = cutter?.segmentRoom ?? batch.length;
+      this.#send(at === 0 && room >= batch.length ? batch : batch.slice(at, at + room));
+      at += room;
+    }
+  }
+
+  async #learnSegmentRoom(producer: LogProducer<unknown>): Promise<void> {
+    const { scheduler, silenceMs = Number.POSITIVE_INFINITY } = this.#options;
+    const timeoutMs = Math.min(
+      SEGMENT_ROOM_TIMEOUT_MS,
+      Math.ceil(SEGMENT_ROOM_TIME_SHARE * silenceMs),
+    );
+    using scope = new Scope().follow(this.#reading.signal).limit(scheduler, timeoutMs);
+    await producer.learnSegmentRoom(scope.signal);
   }
 
   async #openName(): Promise<void> {
@@ -345,7 +377,6 @@ class Import {
   }
 }
 
-/** Whether the error can end by itself. A cluster that was replaced does not come back. */
 /** The rest of such an input would be written without its condition. */
 function partlyKnown(): LogError {
   return new LogError("INVALID_ARGUMENT", "the producer has appended a part of the input before", {

@@ -2,7 +2,7 @@ import { noAnswerWithin } from "../../common/connection-failures.ts";
 import { copyError, LogError } from "../../common/errors.ts";
 import { type Deferred, deferred } from "../../common/promises.ts";
 import { afterCongestion, type Random, randomInteger } from "../../common/ports.ts";
-import { Scope, sleep } from "../../common/scope.ts";
+import { Scope, sleep, within } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import type { OpenNameResponse, ProducerOpened } from "../../wire/messages/log-messages.ts";
 import {
@@ -83,6 +83,8 @@ export class ProducerSession {
   #running = false;
   /** Resolves with the next sequence when the name is opened for the first time. */
   #beginning: Deferred<number> | undefined;
+  /** Set while a caller waits for a stream, although there is nothing to append yet. */
+  #connecting: Deferred<void> | undefined;
   #ended: LogError | undefined;
   /**
    * The barrier of the stream on which the unacknowledged batches were sent. No node has them below
@@ -147,6 +149,20 @@ export class ProducerSession {
     return this.#beginning.promise;
   }
 
+  /** Opens a stream, and waits for it until `signal` aborts. An append would report any failure. */
+  async connect(signal: AbortSignal): Promise<void> {
+    if (this.#sender.stream !== undefined || this.#ended !== undefined) return;
+    this.#connecting = deferred<void>();
+    this.wake();
+    await within(signal, this.#connecting.promise).catch(() => undefined);
+    this.#connecting = undefined;
+  }
+
+  #endConnecting(): void {
+    this.#connecting?.resolve();
+    this.#connecting = undefined;
+  }
+
   /**
    * Connects to the leader if the session is not running. The producer calls it for every append.
    */
@@ -159,6 +175,7 @@ export class ProducerSession {
 
   close(error: LogError): void {
     this.#beginning?.reject(error);
+    this.#endConnecting();
     this.#closing.end(error);
     this.#sender.stream?.finish();
   }
@@ -200,7 +217,7 @@ export class ProducerSession {
 
   get #isNeeded(): boolean {
     const begins = this.#beginning !== undefined && this.#producerId === 0;
-    return begins || !this.#buffer.empty;
+    return begins || this.#connecting !== undefined || !this.#buffer.empty;
   }
 
   #end(reason: LogError): void {
@@ -252,6 +269,7 @@ export class ProducerSession {
 
       this.#sender.stream = stream;
       this.#sender.schedule();
+      this.#endConnecting();
 
       // Close the stream when it becomes idle. If it stayed open and broke much later, the producer
       // would have to search the log for appends whose acknowledgements were lost. That search
@@ -405,6 +423,7 @@ export class ProducerSession {
   #rejectAll(reason: LogError): void {
     const failed = copyError(reason, { outcome: "failed" });
     this.#buffer.rejectAll(failed, copyError(reason, { outcome: "unknown" }));
+    this.#endConnecting();
     if (this.#producerId !== 0) return;
     this.#beginning?.reject(failed);
     this.#beginning = undefined;

@@ -211,6 +211,16 @@ export class LogProducer<V> implements Producer<V> {
     return (await callCluster(this.#context, "read", "CheckRepeat", request, { signal })).differs;
   }
 
+  /** How many records a batch may have if it is to end with its segment at the latest. */
+  get segmentRoom(): number {
+    return this.#buffer.segmentRoom;
+  }
+
+  /** Waits until the leader has told `segmentRoom`, or until `signal` aborts. Never rejects. */
+  learnSegmentRoom(signal: AbortSignal): Promise<void> {
+    return this.#session.connect(signal);
+  }
+
   /** Returns the milliseconds since appends were last seen moving over a slow link. */
   sinceCongested(): number {
     return this.#session.sinceCongested();

@@ -80,7 +80,7 @@ export class JobRunner<V> {
   notify(text: string): void {
     const { binding, mistakes } = this.#context;
     const { onNotice, queue } = this.#settings;
-    const message = messageAbout(binding.name, `the worker of the queue ${queue} ${text}`);
+    const message = messageAbout(binding.nameInHints, `the worker of the queue ${queue} ${text}`);
     if (onNotice === undefined) mistakes?.notify(message);
     else this.#callBack("onNotice", () => onNotice(message));
   }
@@ -127,7 +127,7 @@ export class JobRunner<V> {
 
   #warn(mistake: string, text: string): void {
     const { binding, mistakes } = this.#context;
-    mistakes?.report(messageAbout(binding.name, "work()"), mistake, () => text);
+    mistakes?.report(messageAbout(binding.nameInHints, "work()"), mistake, () => text);
   }
 }
 

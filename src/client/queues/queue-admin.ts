@@ -171,7 +171,7 @@ export function createQueueAdmin(
   atLeader: AtLeader,
   askNames: AskNames,
 ): QueueAdmin {
-  const about = (error: LogError): LogError => errorAbout(context.binding.name, error);
+  const about = (error: LogError): LogError => errorAbout(context.binding.nameInHints, error);
   const ask: Ask = (request, options) => askForQueues(context, atLeader, request, options);
   const describeQueue: Describe = (name, options) => describe(context, ask, name, options ?? {});
 
@@ -243,11 +243,14 @@ async function describe(
   if (found !== undefined) return queueDetailsOf(found, answer);
 
   if (answer.unconfirmed === true) {
-    throw errorAbout(binding.name, notKnown(`whether there is a queue ${JSON.stringify(name)}`));
+    throw errorAbout(
+      binding.nameInHints,
+      notKnown(`whether there is a queue ${JSON.stringify(name)}`),
+    );
   }
 
   const others = (await ask({}, options)).queues.flatMap((other) => other.name ?? []);
-  throw errorAbout(binding.name, unknownQueue(name, nearest(name, others)));
+  throw errorAbout(binding.nameInHints, unknownQueue(name, nearest(name, others)));
 }
 
 function isDelayed({ dueTimestamp = 0 }: OpenJob, nowMs: number): boolean {

@@ -115,7 +115,7 @@ export class Redrive {
     const { source } = queue;
     if (source === null || source === "") {
       throw errorAbout(
-        context.binding.name,
+        context.binding.nameInHints,
         source === null ? deletedSource(name, "queue") : hiddenSource(),
       );
     }
@@ -281,12 +281,12 @@ export class Redrive {
       "so new letters have their offsets";
     const since = new Date(usedTimestamp).toISOString();
     const hint =
-      `\`balsa producer delete ${producerName}${logSuffix(this.#source.binding.name)}\` ` +
+      `\`balsa producer delete ${producerName}${logSuffix(this.#source.binding.nameInHints)}\` ` +
       "forgets which were sent; then " +
       `\`balsa queue redrive ${nameInCommand(this.#name)} --from @${since}\` ` +
       "sends those since the last time";
     return errorAbout(
-      this.#context.binding.name,
+      this.#context.binding.nameInHints,
       new LogError("OFFSET_BEYOND_END", message, { hint }),
     );
   }

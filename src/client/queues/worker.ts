@@ -105,7 +105,7 @@ export class Worker<V> {
     if (this.#isDone) return;
 
     const jobs = [...this.#held.values()];
-    const error = errorAbout(this.#context.binding.name, reason);
+    const error = errorAbout(this.#context.binding.nameInHints, reason);
     for (const job of jobs) job.take(error);
     const isUnsure = jobs.some(({ outcome }) => outcome !== undefined);
     throw isUnsure ? copyError(error, { outcome: "unknown" }) : error;
@@ -277,7 +277,7 @@ export class Worker<V> {
       "it ran for longer than jobTimeoutMs, the leader heard nothing from the worker for " +
       "leaseMs, or an operator dropped it";
     const error = errorAbout(
-      this.#context.binding.name,
+      this.#context.binding.nameInHints,
       new LogError("ABORTED", message, { hint }),
     );
     job.take(error);

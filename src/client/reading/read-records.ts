@@ -57,6 +57,10 @@ export class RecordReader {
     this.#local = new StreamedCalls(context, "Read", ({ fastestAt }) => fastestAt);
   }
 
+  callsFor(consistency: ReadCallOptions["consistency"]): StreamedCalls<"Read"> {
+    return consistency === "local" ? this.#local : this.#linearizable;
+  }
+
   async read<V>(
     position: ReadPosition,
     count: number,
@@ -72,8 +76,7 @@ export class RecordReader {
       // The caller's timeout covers all requests together.
       using scope = timeoutMs === undefined ? undefined : openScope(context, options);
       const limit = { signal: scope?.signal ?? options.signal, timeoutMs };
-      const calls = consistency === "local" ? this.#local : this.#linearizable;
-      const requests = new ReadRequests(context, calls, options, limit);
+      const requests = new ReadRequests(context, this.callsFor(consistency), options, limit);
       if (backward !== true) return await readForward(requests, position, count, codec);
 
       // The search also fetches records that it does not return, and the codec must not see them.
@@ -81,7 +84,7 @@ export class RecordReader {
       const page = await this.#readBackward(requests, position, count, reading);
       return page.map((record) => decodeInPlace(record, codec));
     } catch (thrown) {
-      throw errorAbout(context.binding.name, LogError.from(thrown));
+      throw errorAbout(context.binding.nameInHints, LogError.from(thrown));
     }
   }
 

@@ -17,6 +17,11 @@ import {
 const PERIOD_MS = 250;
 /** The time to wait after a stream has failed, before opening another. */
 const PAUSE_MS = 5000;
+/**
+ * A stream carries one request at a time, so that a slow one holds up no other. Callers who overlap
+ * get a stream each, up to this number. A node counts each as an open call.
+ */
+const MAX_STREAMS = 16;
 
 type Name = "Get" | "Read";
 
@@ -27,16 +32,17 @@ type Name = "Get" | "Read";
 type FastestAt<N extends Name> = (answer: ResponseOf<N>) => string | undefined;
 
 /**
- * Performs gets or reads. Calls in quick succession share a stream, because a message costs much
+ * Performs gets or reads. Calls in quick succession reuse streams, because a message costs much
  * less than a call. Linearizable ones go to the leader, because a follower would have to ask it.
- * The stream is only an optimization: if it does not answer a request, that becomes an ordinary
+ * A stream is only an optimization: if it does not answer a request, that becomes an ordinary
  * call to any member, with the usual retries and errors.
  */
 export class StreamedCalls<N extends Name> {
   readonly #context: ClientContext;
   readonly #name: N;
   readonly #fastestAt: FastestAt<N>;
-  #stream: CallStream<N> | undefined;
+  /** The oldest free stream is used first, so that spare ones fall idle and end. */
+  readonly #streams: CallStream<N>[] = [];
   #answeredMs = Number.NEGATIVE_INFINITY;
   #failedMs = Number.NEGATIVE_INFINITY;
   #closed = false;
@@ -48,8 +54,8 @@ export class StreamedCalls<N extends Name> {
   }
 
   async ask(request: RequestOf<N>, options: CallOptions): Promise<ResponseOf<N>> {
-    const stream = this.#stream;
-    if (stream?.isFree !== true) return this.#call(request, options);
+    const stream = this.#streams.find(({ isFree }) => isFree);
+    if (stream === undefined) return this.#call(request, options);
     // A scope costs as much as a message, so a call without options has none. The stream's own
     // period limits how long it takes.
     const hasLimits = (options.signal ?? options.timeoutMs) !== undefined;
@@ -66,29 +72,38 @@ export class StreamedCalls<N extends Name> {
 
   close(): void {
     this.#closed = true;
-    this.#stream?.end();
+    for (const stream of [...this.#streams]) stream.end();
   }
 
   async #call(request: RequestOf<N>, options: CallOptions): Promise<ResponseOf<N>> {
     const { clock, endpoints } = this.#context;
     const followsClosely = clock.nowMs() - this.#answeredMs < PERIOD_MS;
+    // A stream that is still connecting may be all that the callers need. If a caller has given up
+    // on one, another stream to that node would only cost the next caller its request too.
+    const needsStream = followsClosely && this.#streams.every(({ isAwaited }) => isAwaited);
     const answer = await callCluster(this.#context, "read", this.#name, request, options);
     this.#answeredMs = clock.nowMs();
     const address = this.#fastestAt(answer);
-    if (followsClosely && address !== undefined) this.#open(address || endpoints.anyMember());
+    if (needsStream && address !== undefined) this.#open(address || endpoints.anyMember());
     return answer;
   }
 
   #open(address: string): void {
     const { clock } = this.#context;
-    if (this.#closed || this.#stream !== undefined) return;
+    if (this.#closed || this.#streams.length >= MAX_STREAMS) return;
     if (clock.nowMs() - this.#failedMs < PAUSE_MS) return;
     // Without a check, each new stream to a silent node would cost a caller its request.
-    const isInDoubt = this.#failedMs > Number.NEGATIVE_INFINITY;
-    this.#stream = new CallStream(this.#context, this.#name, address, isInDoubt, (hasFailed) => {
-      this.#stream = undefined;
-      this.#failedMs = hasFailed ? clock.nowMs() : Number.NEGATIVE_INFINITY;
+    const failedMs = this.#failedMs;
+    const isInDoubt = failedMs > Number.NEGATIVE_INFINITY;
+    const stream = new CallStream(this.#context, this.#name, address, isInDoubt, (hasFailed) => {
+      this.#streams.splice(this.#streams.indexOf(stream), 1);
+      if (hasFailed) {
+        this.#failedMs = clock.nowMs();
+        // The others probably lead to the same node, and each would delay one more request.
+        for (const other of this.#streams.filter(({ isFree }) => isFree)) other.end();
+      } else if (this.#failedMs === failedMs) this.#failedMs = Number.NEGATIVE_INFINITY;
     });
+    this.#streams.push(stream);
   }
 }
 
@@ -102,6 +117,7 @@ class CallStream<N extends Name> {
   #waiting: Deferred<ResponseOf<N> | undefined> | undefined;
   /** True if a request was sent or answered in the current period. */
   #isActive = true;
+  #isAwaited = false;
   #cancelTimer: Cancel;
   #isOver = false;
 
@@ -121,6 +137,11 @@ class CallStream<N extends Name> {
     this.#connect(name, address, isInDoubt).catch(() => this.end(true));
   }
 
+  /** Whether a caller still waits for its answer. */
+  get isAwaited(): boolean {
+    return this.#isAwaited;
+  }
+
   get isFree(): boolean {
     return this.#call !== undefined && this.#waiting === undefined;
   }
@@ -136,7 +157,10 @@ class CallStream<N extends Name> {
     this.#isActive = true;
     this.#call?.write(request);
     this.#call?.expectAnswer?.(true);
+    this.#isAwaited = true;
     const answer = await waiting.promise;
+    // The next caller may have taken the stream already.
+    this.#isAwaited = this.#waiting !== undefined && this.#waiting !== waiting;
     signal?.removeEventListener("abort", giveUp);
     return answer;
   }

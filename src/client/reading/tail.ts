@@ -11,6 +11,7 @@ import type {
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
 import { endWaitMs, lostBeginning, overtaken } from "../../wire/read-from.ts";
+import { firstPage } from "./first-page.ts";
 import { interruptible } from "./interruptible.ts";
 import { inOwnContext } from "../own-context.ts";
 import { messageBatches } from "./message-batches.ts";
@@ -37,6 +38,7 @@ import {
   timeOf,
 } from "./read-options.ts";
 import type { ReadSlot } from "./read-window.ts";
+import type { StreamedCalls } from "./streamed-calls.ts";
 import { addRecords, type Codec, codecs, decodeInPlace, type LogRecord } from "../record.ts";
 import { Retries } from "../connection/retries.ts";
 import { TimeSlice } from "../time-slice.ts";
@@ -131,6 +133,7 @@ const NOT_AT_END =
 export class TailIterator<V> implements Tail<V> {
   readonly #context: ClientContext;
   readonly #options: InnerTailOptions<V>;
+  readonly #reads: StreamedCalls<"Read"> | undefined;
   readonly #slice: TimeSlice;
   readonly #consistency: WireConsistency;
   readonly #keys: KeyFilter | undefined;
@@ -153,11 +156,13 @@ export class TailIterator<V> implements Tail<V> {
   #begun = false;
   #iterating = false;
 
-  constructor(context: ClientContext, options: InnerTailOptions<V>) {
+  /** @param reads if given, a loop over single records gets the first ones from here */
+  constructor(context: ClientContext, options: InnerTailOptions<V>, reads?: StreamedCalls<"Read">) {
     checkTailOptions(options);
     checkCallOptions({ timeoutMs: options.timeoutMs });
     this.#context = context;
     this.#options = options;
+    this.#reads = reads;
     this.#keys = keyFilter(options);
     this.#startMs = timeOf(options.from);
     this.#toMs = timeOf(options.to);
@@ -190,7 +195,7 @@ export class TailIterator<V> implements Tail<V> {
   async *recordsUntil(ended: AbortSignal): AsyncGenerator<LogRecord<V>, void, void> {
     using scope = this.#openScope().follow(ended);
     const { signal } = scope;
-    for await (const batch of this.#iterate(signal, ended)) {
+    for await (const batch of this.#iterate(signal, ended, this.#reads)) {
       for (const record of batch) {
         if (signal.aborted) return this.#throwUnlessStopped(signal.reason, ended);
         this.#position = record.offset + 1;
@@ -246,12 +251,13 @@ export class TailIterator<V> implements Tail<V> {
 
     const isOfSignal = signal?.aborted === true && thrown.code !== "CLOSED";
     const error = isOfSignal ? copyError(thrown, { hint: NOT_AT_END }) : thrown;
-    throw errorAbout(this.#context.binding.name, error);
+    throw errorAbout(this.#context.binding.nameInHints, error);
   }
 
   async *#iterate(
     signal: AbortSignal,
     ended: AbortSignal,
+    reads?: StreamedCalls<"Read">,
   ): AsyncGenerator<LogRecord<V>[], void, void> {
     if (this.#iterating) {
       throw new LogError("INVALID_ARGUMENT", "the tail is already being read", {
@@ -262,7 +268,7 @@ export class TailIterator<V> implements Tail<V> {
     this.#iterating = true;
     const { codec } = this.#options;
     try {
-      for await (const records of this.#resuming(signal)) {
+      for await (const records of this.#resuming(signal, reads)) {
         if (codec === undefined) yield records as LogRecord<V>[];
         else yield* this.#decoding(records, codec, signal);
       }
@@ -309,8 +315,32 @@ export class TailIterator<V> implements Tail<V> {
     this.#options.onPassed?.(position);
   }
 
+  /** Yields the first records of a new tail. One with an end or a filter must ask for `Tail`. */
+  async *#firstRecords(
+    reads: StreamedCalls<"Read">,
+    signal: AbortSignal,
+  ): AsyncGenerator<LogRecord[], void, void> {
+    const { from = "start", maxBytes = DEFAULT_MAX_BYTES, to } = this.#options;
+    if ((this.#position ?? to ?? this.#keys) !== undefined) return;
+
+    const ofTail = { consistency: this.#consistency, maxBytes, minHighWatermark: this.#bound };
+    const first = await firstPage(reads, from as From, ofTail, signal);
+    if (first === undefined) return;
+
+    // The stream meets a fault of this page again, and reports it.
+    this.#position = first.start;
+    const { next, records } = this.#unpack([first.page]);
+    if (records.length > 0) yield records;
+    if (next > this.#position) this.#pass(next);
+  }
+
   /** Reads from one stream after another. Each begins where the previous one broke off. */
-  async *#resuming(signal: AbortSignal): AsyncGenerator<LogRecord[], void, void> {
+  async *#resuming(
+    signal: AbortSignal,
+    reads: StreamedCalls<"Read"> | undefined,
+  ): AsyncGenerator<LogRecord[], void, void> {
+    if (reads !== undefined) yield* this.#firstRecords(reads, signal);
+
     const { clock, policy, readWindow } = this.#context;
     const retries = new Retries(this.#context, "member", { timeLimitMs: policy.maxElapsedMs });
     const sinceMs = clock.nowMs();

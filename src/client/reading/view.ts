@@ -293,7 +293,7 @@ export class KeyValueView<V> implements View<V> {
     } catch (thrown) {
       if (ended.aborted || this.#closing.signal.aborted) return;
       if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
-      throw errorAbout(this.#context.binding.name, copyError(thrown, { hint: LIST_AGAIN }));
+      throw errorAbout(this.#context.binding.nameInHints, copyError(thrown, { hint: LIST_AGAIN }));
     }
   }
 

@@ -65,6 +65,8 @@ export interface GroupRow extends Row {
   readonly lag?: number | undefined;
   /** The age of the oldest record that the consumer group has not yet committed as processed. */
   readonly lagSeconds?: number | undefined;
+  /** How long the group has not moved, although it has a member and records wait. */
+  readonly stalledSeconds?: number | undefined;
   readonly members?: number | undefined;
   readonly lost?: number | undefined;
 }
@@ -73,6 +75,8 @@ export interface QueueRow extends Row {
   readonly id: number;
   readonly log: string;
   readonly lag?: number | undefined;
+  /** How long a due job has waited behind jobs that do not end. */
+  readonly stalledSeconds?: number | undefined;
   readonly workers?: number | undefined;
   readonly parked?: number | undefined;
   /** The jobs that became dead letters since the queue was created. */

@@ -124,6 +124,8 @@ export interface AppendRecord {
    * it and sent it again.
    */
   readonly resolved?: "found" | "sentAgain" | undefined;
+  /** True if the user has asked for the append, and not a simulated program. */
+  readonly isClicked?: boolean | undefined;
 }
 
 /** A node has looked for a record, because the user asked for it. */
@@ -190,6 +192,8 @@ export interface NodePicture {
   readonly problems: string;
   /** The index of the first corrupt entry. */
   readonly firstFaulty: number;
+  /** This repeats the index if the node found no copy, and the log goes on without it. */
+  readonly firstUnreadable: number;
   /** First index and term of each run of entries with one term. */
   readonly terms: readonly (readonly [firstIndex: number, term: number])[];
   /**
@@ -435,6 +439,11 @@ export interface GroupActivity {
    * committing an offset.
    */
   readonly unattended: boolean;
+  /**
+   * How long the position has not moved, although the group has a member and records wait.
+   * Undefined below ten seconds. A new leader counts from zero.
+   */
+  readonly stalledMs?: number | undefined;
 }
 
 export interface GroupPosition extends Partial<GroupActivity> {

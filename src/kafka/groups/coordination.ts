@@ -105,7 +105,9 @@ export class RunningCoordinator implements KafkaMemberships {
   }
 
   membersOf(group: string): readonly KafkaMember[] {
-    return [...(this.groups.get(group)?.members.values() ?? [])].map(({ profile }) => ({
+    const members = [...(this.groups.get(group)?.members.values() ?? [])];
+    return members.map(({ joinedMs, profile }) => ({
+      joinedMs,
       name: `${profile.clientId.slice(0, CLIENT_ID_SHOWN)}@${profile.clientHost}`,
       topics: [...profile.topics.keys()],
     }));

@@ -1,5 +1,6 @@
 /** Reads the records inside one of Kafka's batches. `batches.ts` shows their layout. */
 import { ProtoReader } from "../../wire/codecs/protobuf.ts";
+import { asBuffer, readText } from "../../wire/codecs/short-text.ts";
 import { MAX_CREATE_TIME, readSigned } from "../../wire/records/create-time.ts";
 import {
   type BatchRecord,
@@ -21,9 +22,11 @@ export const MAX_BATCH_HEADERS = 1 << 17;
 /** Kafka's varints are those of protobuf, so its reader serves. */
 class RecordReader extends ProtoReader {
   headers = 0;
+  readonly #body: Buffer;
 
   constructor(body: Uint8Array) {
     super(body, 0, body.length, "INVALID_ARGUMENT");
+    this.#body = asBuffer(body);
   }
 
   /** Reads a number that must not be negative. */
@@ -38,6 +41,18 @@ class RecordReader extends ProtoReader {
     if (this.bytes[this.at] !== NULL_LENGTH) return this.viewOfNext(this.count());
     this.at++;
     return undefined;
+  }
+
+  headerName(): string {
+    const length = this.count();
+    if (length > this.end - this.at) this.fail("a length points past the end");
+    const from = this.at;
+    this.at += length;
+    const name = readText(this.#body, from, this.at);
+    if (name.includes("\uFFFD") && textOf(this.#body.subarray(from, this.at)) === undefined) {
+      this.fail("the name of a header is not UTF-8");
+    }
+    return name;
   }
 
   override fail(what: string): never {
@@ -88,9 +103,7 @@ function readHeaders(reader: RecordReader, count: number): RecordHeader[] {
   }
   const headers: RecordHeader[] = [];
   while (headers.length < count) {
-    const name = textOf(reader.viewOfNext(reader.count()));
-    if (name === undefined) reader.fail("the name of a header is not UTF-8");
-    headers.push({ name, value: reader.field() ?? NULL_HEADER_VALUE });
+    headers.push({ name: reader.headerName(), value: reader.field() ?? NULL_HEADER_VALUE });
   }
   return headers;
 }

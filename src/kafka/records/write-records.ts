@@ -2,7 +2,7 @@
  * Translates the records of one of Balsa's batches into Kafka's layout, which `batches.ts` shows.
  * It goes from bytes to bytes, because decoded records would keep the garbage collector busy.
  */
-import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../wire/codecs/protobuf.ts";
+import { ProtoReader, varintSize, writeVarint } from "../../wire/codecs/protobuf.ts";
 import { readCreateTime, TIME_FIELD, zigzag } from "../../wire/records/create-time.ts";
 import { FIRST_FIELD, SECOND_FIELD, THIRD_FIELD } from "../../wire/records/record-batch.ts";
 
@@ -205,6 +205,6 @@ export class RecordsWriter {
     this.at = writeVarint(this.#target, this.at, zigzagLength(length));
     if (length <= 0) return;
     this.#fields.at = from;
-    this.at = writeBytes(this.#target, this.at, this.#fields.viewOfNext(length));
+    this.at = this.#fields.copyNext(length, this.#target, this.at);
   }
 }

@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import { FIRST_CLUSTER_VERSION, SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError } from "../../common/errors.ts";
-import { type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { cipherOf, type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
 import {
   type Catalogue,
   hasDeleted,
@@ -166,7 +166,9 @@ export function descriptorOf({ id, name, rescue }: KeptLog, node: Voter): LogDes
   }
   const { firstChain, initialVersion, voters } = newCluster(identity.cluster, "", node);
   const clusterVersion = initialVersion ?? FIRST_CLUSTER_VERSION;
-  return { id, name, voters, preferred: [], settings, clusterVersion, firstChain };
+  // The rescued copy may end before the entries of its origin, and must be able to lead anyway.
+  const cipher = cipherOf(identity.log ?? {});
+  return { id, name, voters, preferred: [], settings, clusterVersion, firstChain, ...cipher };
 }
 
 /**
@@ -182,6 +184,8 @@ export function emptiedDescriptor(
   const state = safeState({ ...sibling, name }, kept);
   const settings = state.settings ?? descriptorOf(sibling, node).settings;
   const clusterVersion = Math.max(state.clusterVersion, SINCE_VERSION.partitions);
-  const firstChain = logs.find((log) => log.id === id)?.firstChain ?? crc32(id);
-  return { id, name, voters: [node], preferred: [], settings, clusterVersion, firstChain };
+  // A node that joins later may create its replica from the earlier descriptor.
+  const { cipherId, firstChain = crc32(id) } = logs.find((log) => log.id === id) ?? {};
+  const lasting = { firstChain, ...cipherOf({ cipherId }) };
+  return { id, name, voters: [node], preferred: [], settings, clusterVersion, ...lasting };
 }

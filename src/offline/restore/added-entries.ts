@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import { type NodeId, Offset } from "../../common/brand.ts";
 import { sizeText } from "../../common/text/event-text.ts";
 import { logSuffix } from "../../common/log-hints.ts";
-import { type LogId, sequenceOf } from "../../common/log-id.ts";
+import { cipherOf, type LogId, sequenceOf } from "../../common/log-id.ts";
 import { byCreation, logsOfTopic, topicOf } from "../../common/topics.ts";
 import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
 import type { Control } from "../../statemachine/control.ts";
@@ -29,8 +29,8 @@ import type { PlannedLog, RestorePlan } from "./restore-plan.ts";
  */
 
 /** The cluster that a restore creates. */
-export interface NewCluster {
-  readonly voters: readonly Voter[];
+export interface NewCluster<Member = Voter> {
+  readonly voters: readonly Member[];
   readonly clusterVersion: number;
   /** If true, retention is turned off in all logs. */
   readonly keepAll: boolean;
@@ -41,10 +41,12 @@ export function descriptorsOf(
   { logs: [main, ...named] }: RestorePlan,
   { voters, clusterVersion, keepAll }: NewCluster,
 ): readonly LogDescriptor[] {
-  return named.map(({ id, name, settings, contents }, at) => {
+  return named.map(({ cipherId, id, name, settings, contents }, at) => {
     const firstChain = contents.firstChain ?? crc32(id);
     const listed = main.state.catalogue.logs.find((log) => log.id === id);
-    const founded = listed ?? { id, name, settings, clusterVersion, firstChain };
+    const own = { id, name, ...cipherOf({ cipherId }), settings, clusterVersion, firstChain };
+    // The restored log may end before the entries of its origin, and must be able to lead anyway.
+    const founded = { ...(listed ?? own), origin: undefined };
 
     // An empty partition takes the topic's current settings, because they may have changed since
     // the partition was created.
@@ -85,12 +87,16 @@ function deletionOf({ id }: LogDescriptor): CatalogueControl {
   return { control: "deleteLog", id };
 }
 
-/** Returns the entries to append after the last restored entry of `log`. */
+/**
+ * Returns the entries to append after the last restored entry of `log`.
+ * @param running the logs that the cluster has besides those of the plan
+ */
 export function addedEntries(
   plan: RestorePlan,
   log: PlannedLog,
-  { voters, clusterVersion, keepAll }: NewCluster,
+  { voters, clusterVersion, keepAll }: NewCluster<Pick<Voter, "nodeId">>,
   preferred: readonly NodeId[],
+  running: readonly NewLog[] = [],
 ): readonly StampInput[] {
   const { configuration, logStartOffset, remote, settings } = log.state;
   const members = {
@@ -118,20 +124,21 @@ export function addedEntries(
   return [
     // The new members replace those of the old cluster, if the log names any.
     ...(configuration === undefined ? [] : [membersEntry(members)]),
-    ...[...controls, ...readerControls(log.state, newLogsOf(plan))].map(controlEntry),
+    ...[...controls, ...readerControls(log.state, newLogsOf(plan, running))].map(controlEntry),
   ];
 }
 
-function unlimited(settings: LogSettings): LogSettings {
+export function unlimited(settings: LogSettings): LogSettings {
   return { ...settings, retentionMs: undefined, retentionBytes: undefined };
 }
 
-function newLogsOf({ logs }: RestorePlan): readonly NewLog[] {
-  return logs.map((log) => ({
+function newLogsOf({ logs }: RestorePlan, running: readonly NewLog[]): readonly NewLog[] {
+  const restored = logs.map((log) => ({
     ...log,
     firstOffset: firstOffsetOf(log),
     nextOffset: log.contents.end.offset,
   }));
+  return [...restored, ...running];
 }
 
 /** Returns the ids of the other logs that the groups and queues of a log read. */
@@ -141,8 +148,11 @@ function sourcesOf({ state }: PlannedLog): readonly LogId[] {
 }
 
 /** Returns warnings about groups and queues that are stopped or whose records are missing. */
-export function readerWarnings(plan: RestorePlan): readonly string[] {
-  const logs = newLogsOf(plan);
+export function readerWarnings(
+  plan: RestorePlan,
+  running: readonly NewLog[] = [],
+): readonly string[] {
+  const logs = newLogsOf(plan, running);
   const cutOff = logs.flatMap(({ id, name, state }) => {
     const { length } = state.cursors.all().filter(({ kind, next, source = id }) => {
       const read = logs.find((one) => one.id === source);
@@ -167,8 +177,15 @@ export function settingsWarnings({ logs }: RestorePlan): readonly string[] {
   return [...new Set(topics)].map(differentSettingsWarning);
 }
 
-/** Returns a warning for each log with records that retention will delete soon after the start. */
-export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readonly string[] {
+/**
+ * Returns a warning for each log with records that retention will delete soon.
+ * @param when ends the sentence "the nodes delete them"
+ */
+export function retentionWarnings(
+  { logs }: RestorePlan,
+  wallMs: number,
+  when = "soon after the start; restore with --keep-all to keep them",
+): readonly string[] {
   return logs.flatMap(({ contents, name, settings, state }) => {
     const { activeBytes, end, manifest, segments } = contents;
     const inForce = logsOfTopic(logs, name).length > 1 ? settings : state.settings;
@@ -189,8 +206,7 @@ export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readon
     if (bytes === 0 || end.offset === state.logStartOffset) return [];
     return (
       `${sizeText(bytes)} of the log ${name} are older than retention.ms ` +
-      `(${ageText(retentionMs)}): the nodes delete them soon after the start; ` +
-      "restore with --keep-all to keep them"
+      `(${ageText(retentionMs)}): the nodes delete them ${when}`
     );
   });
 }

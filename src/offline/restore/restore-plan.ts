@@ -3,8 +3,20 @@ import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/text/event-text.ts";
 import { MAX_EARLY_LOGS, MAX_LOGS } from "../../common/limits.ts";
-import { DEFAULT_LOG, type LogId, type NamedLog } from "../../common/log-id.ts";
-import { byCreation, topicOf, topicsOverTime, versionForLogs } from "../../common/topics.ts";
+import {
+  cipherOf,
+  DEFAULT_LOG,
+  type LogId,
+  type NamedLog,
+  sequenceOf,
+} from "../../common/log-id.ts";
+import {
+  byCreation,
+  logsOfTopic,
+  topicOf,
+  topicsOverTime,
+  versionForLogs,
+} from "../../common/topics.ts";
 import { findLog, hasDeleted } from "../../statemachine/catalogue.ts";
 import { LogState } from "../../statemachine/log-state.ts";
 import {
@@ -70,6 +82,23 @@ export interface RestorePlan {
  * @throws FatalError("config") if no backup reaches back to `to`, or there are several histories
  */
 export async function planRestore(request: RestoreRequest): Promise<RestorePlan> {
+  await requireOneHistory(request);
+  const backups = await withOmissions(request, request.backups);
+  return new Planner({ verified: new Map(), ...request, backups }).run();
+}
+
+/**
+ * Does what {@link planRestore} does for the partitions of one topic, which may have been deleted
+ * since. It reads no file of another log.
+ */
+export async function planTopic(
+  request: RestoreRequest & { readonly log: string },
+): Promise<RestorePlan["logs"]> {
+  await requireOneHistory(request);
+  return new Planner({ verified: new Map(), ...request }).runForTopic();
+}
+
+async function requireOneHistory(request: RestoreRequest): Promise<void> {
   const why = whyNoNewest(request.folder, await historiesOf(request, request.backups));
   if (why !== undefined) {
     throw new FatalError(
@@ -77,8 +106,6 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
       `${why}; next: choose one with --backup ID, or ${SEPARATE_HISTORIES}`,
     );
   }
-  const backups = await withOmissions(request, request.backups);
-  return new Planner({ verified: new Map(), ...request, backups }).run();
 }
 
 /** Marks the logs of older backups that the newest has omitted, which would look deleted. */
@@ -100,7 +127,10 @@ async function withOmissions(
 /** Returns the named logs that the backups contain or list as missing, in order of creation. */
 export function namedLogsOf(backups: readonly Backup[]): readonly NamedLog[] {
   const all = backups.flatMap(({ logs = [], missing = [] }) => [...logs, ...missing]);
-  const byId = new Map(all.map(({ id, name }) => [id, { id, name }]));
+  const byId = new Map<LogId, NamedLog>();
+  for (const { id, name, cipherId = byId.get(id)?.cipherId } of all) {
+    byId.set(id, { id, name, ...cipherOf({ cipherId }) });
+  }
   byId.delete("");
   return [...byId.values()].sort(byCreation);
 }
@@ -152,7 +182,7 @@ class Planner {
 
     const all = [...inBackups, ...catalogue.logs.filter(({ id }) => !planned.has(id))];
     const topics = topicsOverTime(all).map((topic) => this.#wholeTopic(topic, planned, chosen));
-    const kept = this.#withOwnNames(topics, chosen);
+    const kept = this.#withOwnNames(topics, chosen, this.#time ? createdBy(main) : Infinity);
     for (const log of catalogue.logs) {
       if (!kept.some(({ id }) => id === log.id)) this.#leaveOut(log, NOT_IN_BACKUP);
     }
@@ -162,20 +192,43 @@ class Planner {
     return { logs, leftOut: [...this.#leftOut.values()].sort(byCreation) };
   }
 
-  /**
-   * Returns the log that ends at `to`, if `to` applies to only one. If several logs have had its
-   * name, this is the newest one that existed at that point.
-   */
-  async #chosenLog(): Promise<Chosen | undefined> {
-    const { backups, log: name, to } = this.#request;
-    if (to === undefined || this.#time !== undefined) return undefined;
+  async runForTopic(): Promise<RestorePlan["logs"]> {
+    const chosen = await this.#namedLog();
+    this.#uncut = await this.#findUncut(chosen);
 
+    // Without a catalogue, no log counts as deleted.
+    const empty = { ...DEFAULT_LOG, ...emptyCopy() };
+    const main = { ...empty, isYounger: false, settings: DEFAULT_LOG_SETTINGS };
+    const topic = namedLogsOf(this.#request.backups).filter(({ id }) =>
+      chosen.ofTopic.includes(id),
+    );
+    const planned = new Map<LogId, PlannedLog | undefined>();
+    for (const log of topic) planned.set(log.id, await this.#planNamed(log, main, chosen));
+
+    const logs = this.#wholeTopic(logsOfTopic(topic, chosen.name), planned, chosen);
+    this.#refuseUnlessUseful(logs, chosen);
+    return logs as RestorePlan["logs"];
+  }
+
+  /** Returns the log that ends at `to`, if `to` applies to only one. */
+  async #chosenLog(): Promise<Chosen | undefined> {
+    const isOne = this.#request.to !== undefined && this.#time === undefined;
+    return isOne ? this.#namedLog() : undefined;
+  }
+
+  /**
+   * Returns the log that the request names. If several logs have had that name, this is the newest
+   * one that existed at the restore point.
+   */
+  async #namedLog(): Promise<Chosen> {
+    const { backups, log: name, to } = this.#request;
     const named = topicsOverTime(namedLogsOf(backups)).flatMap((topic) => {
       const log = topic.find((one) => one.name === name);
       return log === undefined ? [] : { ...log, ofTopic: topic.map(({ id }) => id) };
     });
 
-    for (const log of named.length > 1 && "timestamp" in to ? named.toReversed() : []) {
+    const hasChoice = named.length > 1 && to !== undefined && "timestamp" in to;
+    for (const log of hasChoice ? await this.#likeliestFirst(named) : []) {
       for (const id of log.ofTopic) {
         const found = await findBestCopy(this.#request, backups, id, to);
         if (found !== undefined && !(found instanceof FatalError) && reachesPoint(found)) {
@@ -191,6 +244,18 @@ class Planner {
       );
     }
     return named.at(-1) ?? { ...DEFAULT_LOG, ofTopic: [DEFAULT_LOG.id] };
+  }
+
+  /**
+   * Orders logs of one name from new to old, but puts last those that were created after the
+   * restore time. A restored or copied log has entries from before its creation.
+   */
+  async #likeliestFirst(named: readonly Chosen[]): Promise<readonly Chosen[]> {
+    const { backups, to } = this.#request;
+    const main = await findBestCopy(this.#request, backups, DEFAULT_LOG.id, to);
+    const created = main === undefined || main instanceof FatalError ? Infinity : createdBy(main);
+    const rank = ({ ofTopic }: Chosen) => Number(ofTopic.every((id) => sequenceOf(id) > created));
+    return named.toReversed().sort((one, other) => rank(one) - rank(other));
   }
 
   /**
@@ -365,24 +430,28 @@ class Planner {
     return this.#endsAtPoint(id, chosen) && contents.end.timestamp > to.timestamp;
   }
 
-  #withoutCopy({ id, name }: NamedLog): Omit<PlannedLog, "settings"> {
+  #withoutCopy(log: NamedLog): Omit<PlannedLog, "settings"> {
+    const { id } = log;
     const { why = "no backup has this partition", isCorrupt = false } = this.#leftOut.get(id) ?? {};
     this.#leftOut.delete(id);
     const loss = { missing: [`all its records: ${why}`], corruption: isCorrupt ? why : undefined };
-    return { id, name, ...emptyCopy(), ...loss, isYounger: false };
+    return { ...log, ...emptyCopy(), ...loss, isYounger: false };
   }
 
   /**
    * Keeps one topic for each name, and returns the logs of the kept topics. If several topics have
    * had the same name, the one that contains the log `chosen` is kept. Otherwise the newest one
    * that existed at the restore time is kept.
+   * @param created the number of logs that had been created by then
    */
   #withOwnNames(
     topics: readonly (readonly PlannedLog[])[],
     chosen: NamedLog | undefined,
+    created: number,
   ): readonly PlannedLog[] {
+    const isYounger = (log: PlannedLog) => log.isYounger || sequenceOf(log.id) > created;
     const rank = (logs: readonly PlannedLog[]) =>
-      logs.some(({ id }) => id === chosen?.id) ? 0 : logs.every((log) => log.isYounger) ? 2 : 1;
+      logs.some(({ id }) => id === chosen?.id) ? 0 : logs.every(isYounger) ? 2 : 1;
     const isEarly = clusterVersionOf(this.#request.backups) < SINCE_VERSION.partitions;
     const limit = isEarly ? MAX_EARLY_LOGS : MAX_LOGS;
 
@@ -407,7 +476,7 @@ class Planner {
   }
 
   /** @throws FatalError if the result would contain nothing of what was requested */
-  #refuseUnlessUseful(logs: RestorePlan["logs"], chosen: Chosen | undefined): void {
+  #refuseUnlessUseful(logs: readonly PlannedLog[], chosen: Chosen | undefined): void {
     const asked = logs.filter(({ id }) => this.#endsAtPoint(id, chosen));
     // A named log may be restored to a point before its first record.
     const isBeforeRecords = (log: PlannedLog) => !log.isLater && log.backups.length > 0;
@@ -415,7 +484,7 @@ class Planner {
 
     const [log = this.#leftOut.get(chosen?.id ?? DEFAULT_LOG.id)] = asked;
     if (log === undefined || "why" in log || log.backups[0] === undefined) {
-      const why = log !== undefined && "why" in log ? log.why : (log ?? logs[0]).corruption;
+      const why = log !== undefined && "why" in log ? log.why : (log ?? logs[0])?.corruption;
       const message = `the log ${log?.name} cannot be restored: ${why}`;
       throw new FatalError(this.#corruption === undefined ? "config" : "corruption", message);
     }
@@ -432,6 +501,11 @@ class Planner {
 
 const DELETED_LATER = "it may have been deleted only after that time: name it with --log";
 const NOT_IN_BACKUP = "it was created after the backup began, or deleted before it";
+
+/** Returns how many logs had been created at the restore time, or Infinity if that is not known. */
+function createdBy({ endsAtPoint, isQuiet, state }: BestCopy): number {
+  return endsAtPoint && isQuiet !== true ? state.catalogue.created : Infinity;
+}
 
 function reachesPoint({ contents, isLater }: BestCopy): boolean {
   return !isLater && contents.end.index > 0;

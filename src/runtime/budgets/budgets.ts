@@ -1,7 +1,7 @@
 import type { NodeId } from "../../common/brand.ts";
 import { Budget } from "../../common/budget.ts";
 import { MAX_NAMED_LOG_FILES } from "../../common/limits.ts";
-import { limitsBelow, type NodeLimits } from "../../common/node-limits.ts";
+import { fitToMemory, limitsBelow, type NodeLimits } from "../../common/node-limits.ts";
 import type { Clock, Scheduler } from "../../common/ports.ts";
 import { Semaphore } from "../../common/semaphore.ts";
 import { StorageBudgets } from "../../storage/budgets.ts";
@@ -46,6 +46,8 @@ export interface BudgetOptions {
    * for a nearly full disk. If omitted, the defaults apply.
    */
   readonly space?: SpaceMarks | undefined;
+  /** The memory that the process may use, if that is limited. */
+  readonly memoryBytes?: number | undefined;
   /** Overrides the node's internal limits. Only the simulator sets them. */
   readonly limits?: NodeLimits | undefined;
 }
@@ -101,7 +103,8 @@ export class NodeBudgets {
   constructor(options: BudgetOptions, ports: BudgetPorts) {
     const { clock, fileSystem, scheduler } = ports;
     const { namedLogFiles = MAX_NAMED_LOG_FILES, scrubBytesPerSecond } = options;
-    const limits = options.limits ?? limitsBelow(options.maxUncommittedBytes);
+    const limits =
+      options.limits ?? fitToMemory(limitsBelow(options.maxUncommittedBytes), options.memoryBytes);
     this.limits = limits;
     this.elections = new Semaphore(limits.elections);
     this.cleaning = new CleaningQueue(options.cleanerThreads);

@@ -22,29 +22,18 @@ export class StartingLogs {
    */
   preferredWonMs = Number.NEGATIVE_INFINITY;
   readonly #logs = new Set<LogId>();
-  #onMany: ((areMany: boolean) => void) | undefined;
-
-  get areMany(): boolean {
-    return this.#logs.size >= MANY_LOGS;
-  }
 
   /**
    * How long a client should wait before it retries a call to a log that is starting. Undefined if
    * only a few logs are starting.
    */
   get retryAfterMs(): number | undefined {
-    return this.areMany ? Math.min(MAX_WAIT_MS, WAIT_MS_PER_LOG * this.#logs.size) : undefined;
-  }
-
-  /** Calls `listener` whenever {@link areMany} changes. */
-  onChange(listener: (areMany: boolean) => void): void {
-    this.#onMany = listener;
+    const { size } = this.#logs;
+    return size >= MANY_LOGS ? Math.min(MAX_WAIT_MS, WAIT_MS_PER_LOG * size) : undefined;
   }
 
   set(id: LogId, isStarting: boolean): void {
-    const wereMany = this.areMany;
     if (isStarting) this.#logs.add(id);
     else this.#logs.delete(id);
-    if (this.areMany !== wereMany) this.#onMany?.(this.areMany);
   }
 }

@@ -8,8 +8,14 @@ import {
   MIN_SEGMENT_BYTES,
 } from "../../common/limits.ts";
 import { withHome } from "../../common/system-text-file.ts";
-import { type Setting, settingByName, SETTINGS } from "../../common/log-settings.ts";
+import {
+  MAX_SETTING_MS,
+  type Setting,
+  settingByName,
+  SETTINGS,
+} from "../../common/log-settings.ts";
 import { badCombination, type LogSettings, settingsFrom } from "../../statemachine/settings.ts";
+import { MIN_BYTES_WITHOUT_RECORDS } from "../../storage/log/log-tail.ts";
 import type { TlsFiles } from "../../wire/tls/tls.ts";
 import type { NodeOptions } from "../context.ts";
 import type { KeySource } from "./encryption-keys.ts";
@@ -161,6 +167,8 @@ export const SETTING_PARSERS = {
   "raft.max.append-entries.bytes": bytes(1024, MAX_BATCH_BYTES),
   "raft.max.uncommitted.bytes": bytes(MAX_BATCH_BYTES, 2 ** 32),
   ...Object.fromEntries(SETTINGS.map((setting) => [setting.key, parserOf(setting)])),
+  "log.index.size.max.bytes": optional(bytes(1, 2 ** 50)),
+  "log.retention.check.interval.ms": optional(duration(0, MAX_SETTING_MS, "ms")),
   "log.cleaner.threads": count(1, 64),
   "log.cleaner.io.max.bytes.per.second": bytes(4096, 2 ** 40),
   "log.compression.type": choice(COMPRESSION_TYPES),
@@ -279,12 +287,20 @@ function effectNotices(
     }),
   );
 
-  if (encryption !== undefined && node.compressionType === "deflate") {
+  if (encryption !== undefined && node.compressionType !== "none") {
     const { name = "log.compression.type" } = given.get("log.compression.type") ?? {};
     const message =
       `${name} has no effect on encrypted records, which do not shrink; ` +
       "set it to none, and compress large values before you append them";
     notices.push({ origin: originOf("log.compression.type"), message });
+  }
+
+  if ((node.indexSizeMaxBytes ?? Infinity) < MIN_BYTES_WITHOUT_RECORDS) {
+    const { name = "log.index.size.max.bytes" } = given.get("log.index.size.max.bytes") ?? {};
+    const message =
+      `${name} limits only the segments that have records; ` +
+      `another may have an index of up to ${formatSize(MIN_BYTES_WITHOUT_RECORDS)}`;
+    notices.push({ origin: originOf("log.index.size.max.bytes"), message });
   }
 
   return notices;
@@ -415,6 +431,8 @@ function assemble(settings: Settings): NodeConfig {
       maxAppendEntriesBytes: settings["raft.max.append-entries.bytes"],
       maxUncommittedBytes: settings["raft.max.uncommitted.bytes"],
       scrubBytesPerSecond: settings["log.scrub.bytes.per.second"],
+      indexSizeMaxBytes: settings["log.index.size.max.bytes"],
+      retentionCheckIntervalMs: settings["log.retention.check.interval.ms"],
       cleanerThreads: settings["log.cleaner.threads"],
       cleanerBytesPerSecond: settings["log.cleaner.io.max.bytes.per.second"],
       compressionType: settings["log.compression.type"],

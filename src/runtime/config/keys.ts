@@ -187,6 +187,18 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     describe: "Uncommitted appends of a leader; beyond it, appends fail with BACKPRESSURE",
   },
   ...Object.fromEntries(SETTINGS.map((setting) => [setting.key, definitionOf(setting)])),
+  "log.index.size.max.bytes": {
+    flag: "index-size-max-bytes",
+    kind: "size",
+    fallbackNote: "unlimited",
+    describe: "As the leader, this node ends a segment before its index passes this size",
+  },
+  "log.retention.check.interval.ms": {
+    flag: "retention-check-interval-ms",
+    kind: "duration",
+    fallbackNote: "segments go within seconds",
+    describe: "As the leader, this node keeps the deletions by a log's retention this far apart",
+  },
   "log.cleaner.threads": {
     flag: "cleaner-threads",
     kind: "count",
@@ -204,7 +216,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
     kind: "choice",
     choices: COMPRESSION_TYPES,
     fallback: "none",
-    describe: "Whether this node compresses its cold files; encrypted records do not shrink",
+    describe: "How this node compresses its cold files; encrypted records do not shrink",
   },
   "remote.storage.location": {
     flag: "remote-storage-location",

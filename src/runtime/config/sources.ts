@@ -51,7 +51,7 @@ interface Findings {
 /** Reading stops after this many mistakes, because the file is probably not a configuration. */
 const MAX_PROBLEMS = 50;
 const POLICY = "log.cleanup.policy";
-const OTHER_CODECS = /^(lz4|snappy|zstd|gzip)$/i;
+const OTHER_CODECS = /^(snappy|zstd|gzip)$/i;
 
 /** The keys that turn compaction on or off, each with its parser. */
 const SWITCHES: Readonly<Record<string, (text: string) => boolean>> = {

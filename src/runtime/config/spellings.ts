@@ -18,20 +18,19 @@ export const COMPACTION_SWITCH = "log.compaction.enabled";
 const SYNONYMS: Readonly<Record<string, string>> = {
   [COMPACTION_SWITCH]: COMPACTION_SWITCH,
   "log.compaction.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
+  "log.retention.check.interval": "log.retention.check.interval.ms",
   "log.compaction.threads": "log.cleaner.threads",
   ...Object.fromEntries(SETTINGS.map(({ key, kafka }) => [kafka ?? key, key])),
 };
 
-const RETENTION_CHECK = "retention is checked every 1 to 10 s";
-const DENSE_INDEX = "the index has one entry for every batch";
+const DENSE_INDEX =
+  "the index of a segment has an entry for every batch, and only compacted files have a sparse " +
+  "one; `balsa lesson lookup --sandbox` draws both";
 const ALWAYS_SYNCED = "every append is synced before it is acknowledged";
 
 const NO_EFFECT: Readonly<Record<string, string>> = {
-  "log.retention.check.interval.ms": RETENTION_CHECK,
-  "log.retention.check.interval": RETENTION_CHECK,
   "log.index.interval.bytes": DENSE_INDEX,
   "log.segment.index.interval": DENSE_INDEX,
-  "log.index.size.max.bytes": "an index grows with its segment, and never ends one",
   "log.flush.interval.messages": ALWAYS_SYNCED,
   "log.flush.interval.ms": ALWAYS_SYNCED,
   "log.performance.mmap.indices": "indexes are read through a cache, not mapped into memory",
@@ -49,7 +48,7 @@ const FOREIGN: Readonly<Record<string, string>> = {
   "log.retention.minutes": '"log.retention.ms", with a unit: 30m',
   "log.compaction.min.ratio": '"log.min.cleanable.dirty.ratio"',
   "log.cleaner.enable": '"log.cleanup.policy": compact or compact,delete turns compaction on',
-  "log.performance.compression": '"log.compression.type": none or deflate',
+  "log.performance.compression": '"log.compression.type": none, deflate or lz4',
   "log.dir": '"node.data-dir"',
   "log.dirs": '"node.data-dir", one directory',
   "broker.id": '"node.id", a name such as n1',
@@ -65,7 +64,7 @@ export const LAYOUT: Readonly<Record<string, string>> = {
   "segmented_log.segments.index_interval": "log.segment.index.interval",
   "segmented_log.retention.time_ms": "log.retention.ms",
   "segmented_log.retention.size_bytes": "log.retention.bytes",
-  "segmented_log.retention.check_interval": "log.retention.check.interval",
+  "segmented_log.retention.check_interval": "log.retention.check.interval.ms",
   "segmented_log.compaction.enabled": COMPACTION_SWITCH,
   [LAYOUT_STRATEGY]: "log.compaction.strategy",
   "segmented_log.compaction.min_ratio": "log.min.cleanable.dirty.ratio",
@@ -141,6 +140,11 @@ export function adviceFor(name: string, value: string): string | undefined {
 /** Returns whether the text means "unlimited" for the setting `key`. */
 export function isUnlimited(key: string, text: string): boolean {
   const setting = SETTINGS.find((one) => one.key === key);
-  if (setting === undefined || setting.default !== undefined) return false;
-  return ["unlimited", "-1", setting.kafkaUnlimited].includes(text.trim().toLowerCase());
+  const mayBeUnlimited = setting
+    ? setting.default === undefined
+    : key === "log.index.size.max.bytes";
+  return (
+    mayBeUnlimited &&
+    ["unlimited", "-1", setting?.kafkaUnlimited].includes(text.trim().toLowerCase())
+  );
 }

@@ -1,6 +1,6 @@
 import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
-import { withLogFlag } from "../../common/log-hints.ts";
-import { DEFAULT_LOG, isDefaultLog } from "../../common/log-id.ts";
+import { withExactLogs, withLogFlag } from "../../common/log-hints.ts";
+import { DEFAULT_LOG, isDefaultLog, type LogRef } from "../../common/log-id.ts";
 import type { Membership } from "../../common/membership.ts";
 import type { Clock } from "../../common/ports.ts";
 import type {
@@ -32,6 +32,8 @@ export class Tracer {
   readonly #recorders = new Map<boolean, MessageRecorder>();
   /** Whether somebody watches the Raft messages. */
   isWatched = false;
+  /** Returns the named logs, from which a suggested command learns the partitions of its log. */
+  namedLogs: () => readonly LogRef[] = () => [];
   /** The current term, which is included in every event. */
   term = Term(0);
 
@@ -84,7 +86,8 @@ export class Tracer {
       time,
       term: this.term,
       event,
-      facts: this.#log === undefined ? facts : withLogOption(facts, this.#log.log),
+      facts:
+        this.#log === undefined ? facts : withLogOption(facts, this.#log.log, this.namedLogs()),
       ...this.#log,
     };
 
@@ -125,10 +128,14 @@ export class Tracer {
  * Adds the log's name to every command that the facts suggest, so that the command does not act on
  * the default log.
  */
-function withLogOption(facts: TraceFacts, log: string | undefined): TraceFacts {
+function withLogOption(
+  facts: TraceFacts,
+  log: string | undefined,
+  logs: readonly LogRef[],
+): TraceFacts {
   const named = { ...facts };
   for (const [key, fact] of Object.entries(facts)) {
-    if (typeof fact === "string") named[key] = withLogFlag(fact, log);
+    if (typeof fact === "string") named[key] = withExactLogs(withLogFlag(fact, log), logs);
   }
   return named;
 }

@@ -1,6 +1,7 @@
 import { type Configuration, Raft, type RaftConfig } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { RemoteLog } from "../../storage/remote/remote-log.ts";
+import type { DiskIdentity } from "../../storage/types.ts";
 import type { LogContext } from "../context.ts";
 import type { PeerValidation } from "../peers/peer-validation.ts";
 import { CoreLoop } from "./core-loop.ts";
@@ -40,11 +41,14 @@ export async function openReplica(
   checkKeys(node, recovered);
   const newest = restored.configurations.at(-1);
   if (newest !== undefined && checkMembers !== undefined) await checkMembers(newest);
+  const originIndex = originIndexOf(directory.identity.current);
+  if (originIndex !== undefined) node.members.keepFoundersUpTo(originIndex);
   adoptMembers(node, restored);
 
   // A disk that lost its votes has a new id, which no node counts until the log names it.
-  const mayVote = marks.mayVoteAtStart(restored.configurations);
-  const config = { ...node.options, mayVote, membership: founding };
+  const own = restored.configurations.filter(({ index }) => index > (originIndex ?? -1));
+  const mayVote = marks.mayVoteAtStart(own);
+  const config = { ...node.options, mayVote, membership: founding, originIndex };
   const storage = { ...recovered, directory, remote };
   const context = createContext(node, storage, validation, config, events);
   const replica = new Replica(context, context.core, restored);
@@ -52,6 +56,14 @@ export async function openReplica(
 
   traceOpened(node, recovered, mayVote);
   return replica;
+}
+
+/**
+ * Only a founder could lead without the entries with which its log was created. A node that joins
+ * after a restore may know the origin from before it, which the restored log need not reach.
+ */
+function originIndexOf({ cluster, diskId, log }: DiskIdentity): number | undefined {
+  return cluster?.voters.some((voter) => voter.diskId === diskId) ? log?.originIndex : undefined;
 }
 
 /** The newest configuration in the log is in force, even if it is not committed. */

@@ -6,7 +6,12 @@ import {
   type FrameBlock,
   type FrameHeader,
 } from "../../common/frame.ts";
-import { ENCRYPTION_BYTES, MAX_BATCH_RECORDS, MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
+import {
+  ENCRYPTION_BYTES,
+  MAX_BATCH_RECORDS,
+  MAX_MESSAGE_ELEMENTS,
+  MAX_RECEIVED_NUMBER,
+} from "../../common/limits.ts";
 import type { AppendEntries, Configuration, Message, TermRun } from "../../raft/index.ts";
 import { checkControl } from "../../statemachine/log-state.ts";
 import { configurationIn } from "../../statemachine/members.ts";
@@ -40,6 +45,8 @@ export function receiveFrames(
   const bytes = first !== undefined && frames.length === 1 ? first : Buffer.concat(frames);
   const parsed = parseBlock(bytes, prevChain);
   if (parsed.count === 0) return { message, frames: undefined };
+
+  if (parsed.count > MAX_MESSAGE_ELEMENTS) throw corrupt(`a message has ${parsed.count} entries`);
 
   const { index } = parsed.header(0);
   if (index !== message.prevLogIndex + 1) {

@@ -2,6 +2,7 @@ import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/ports.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
 import { readHeaders } from "../../wire/records/header-map.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
@@ -79,7 +80,7 @@ export class RecordOutput {
   }
 
   #textOf(record: LogRecord): string {
-    const json = JSON.stringify(recordJson(printed(record)));
+    const json = jsonLine(recordJson(printed(record)));
     this.#left--;
     return this.#scheduler === undefined
       ? `${json}\n`
@@ -141,7 +142,7 @@ export class RecordOutput {
  */
 export function postponeEvents(response: ServerResponse, cause: object): void {
   writeHead(response, EVENTS_TYPE);
-  const text = `retry: ${RECONNECT_MS}\n: ${JSON.stringify(cause)}\n`;
+  const text = `retry: ${RECONNECT_MS}\n: ${jsonLine(cause)}\n`;
   response.write(text, () => response.socket?.destroySoon());
 }
 

@@ -4,7 +4,7 @@ import { invalid } from "../../common/errors.ts";
 import { nearest } from "../../common/text/nearest.ts";
 import type { Consistency } from "../../runtime/replica/reads/read-api.ts";
 import type { AppendRequest } from "../../wire/messages/log-messages.ts";
-import { type ReadFrom, readFromIn, type ReadUntil } from "../../wire/read-from.ts";
+import { type ReadFrom, MARKED_OFFSET, readFromIn, type ReadUntil } from "../../wire/read-from.ts";
 
 /** The parameters of a read over HTTP. */
 export interface Query {
@@ -49,7 +49,7 @@ export function queryOf(request: IncomingMessage): Query {
 
   const to = endIn(query.get("to"));
   const startMs = timeIn(query.get("from"));
-  checkZones(query);
+  checkTimes(query);
   return {
     from,
     startMs,
@@ -77,10 +77,13 @@ function endIn(text: string | null): ReadUntil | undefined {
 /** Matches a date with a time of day, but without a zone. */
 const LOCAL_TIME = /^@\d{4}-[\d-]+[T ][\d:.]+$/i;
 
-/** @throws LogError INVALID_ARGUMENT, because the caller's time zone may not be the node's */
-function checkZones(query: URLSearchParams): void {
+/** @throws LogError INVALID_ARGUMENT if the node could read another time than the caller means */
+function checkTimes(query: URLSearchParams): void {
   for (const name of ["from", "to"]) {
     const time = query.get(name) ?? "";
+    if (MARKED_OFFSET.test(time)) {
+      throw invalid(`${name}: "${time}" is a time before 2001`, `an offset is ${time.slice(1)}`);
+    }
     if (!LOCAL_TIME.test(time)) continue;
     throw invalid(`${name}: "${time}" has no time zone`, `${time}Z is UTC, or add one as %2B01:00`);
   }

@@ -4,7 +4,7 @@ import { Scope } from "../../common/scope.ts";
 import type { Consistency } from "../../runtime/replica/reads/read-api.ts";
 import type { ServerCall } from "../../wire/call-network.ts";
 import type { LogRecord, TailResponse } from "../../wire/messages/log-messages.ts";
-import { endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
+import { bytesForRecords, endWaitMs, lostBeginning, startOfLast } from "../../wire/read-from.ts";
 import type { ServiceContext } from "../context.ts";
 import { acceptsEvents, meetsConditions } from "./headers.ts";
 import { abortResponse, RecordOutput, SAFE_HEADERS } from "./output.ts";
@@ -16,8 +16,11 @@ import { partitionsBeside } from "../partitions-beside.ts";
 import type { ReaderShare } from "../reader-budget.ts";
 import { tailMessages } from "../tail.ts";
 
-/** The bytes of records that are converted to text in one step. */
-const PAGE_BYTES = 256 << 10;
+/**
+ * The bytes of records that are converted to text in one step. A stalled reader keeps them as
+ * objects and as text, which takes many times as much for small records.
+ */
+const PAGE_BYTES = 64 << 10;
 
 /**
  * The options with which an HTTP request tails the log. Local consistency is enough, because the
@@ -26,7 +29,6 @@ const PAGE_BYTES = 256 << 10;
 const LOCAL_TAIL = {
   consistency: "CONSISTENCY_LOCAL",
   rawFrames: false,
-  maxBytes: PAGE_BYTES,
 } as const;
 
 const TOO_SLOW = new LogError("BACKPRESSURE", "the node needs the memory of this slow reader");
@@ -158,7 +160,10 @@ class HttpRead {
     const { first, from, highWatermark } = start;
     const { from: wanted, key } = this.#query;
     const end = this.#end < Infinity ? { toOffset: this.#end, asOf: highWatermark } : undefined;
-    const tail = { ...LOCAL_TAIL, ...end, fromOffset: this.#position, key };
+    // A search for a key reads many records for each that it returns.
+    const count = key === undefined ? Math.max(1, this.#output.left) : Infinity;
+    const maxBytes = Math.min(PAGE_BYTES, bytesForRecords(count));
+    const tail = { ...LOCAL_TAIL, ...end, maxBytes, fromOffset: this.#position, key };
     for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
       // A topic may get further partitions while a stream follows it.
       if (this.#follows && partitionsBeside(this.#context) !== undefined) {

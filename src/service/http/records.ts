@@ -11,6 +11,8 @@ import {
 } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
+import { exactName } from "../../common/partition-name.ts";
+import { partitionsBeside } from "../partitions-beside.ts";
 import {
   checkLogName,
   DEFAULT_LOG,
@@ -20,6 +22,7 @@ import {
 } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
 import { Scope, within } from "../../common/scope.ts";
+import { jsonLine } from "../../common/text/json-line.ts";
 import { leaderIn } from "../../runtime/node-api.ts";
 import { clusterMismatch, visibleError } from "../../wire/call-network.ts";
 import { CLUSTER_ID_KEY } from "../../wire/grpc/grpc-channel.ts";
@@ -470,7 +473,9 @@ export class HttpRecords {
     // If the response has begun, destroying it shows the client that it is incomplete.
     if (response.headersSent || response.destroyed) return void response.destroy();
 
-    const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? log : undefined;
+    const isFirstOfSeveral = exchange.context && partitionsBeside(exchange.context);
+    const name = isFirstOfSeveral ? exactName(log) : log;
+    const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? name : undefined;
     const shown = errorAbout(named, error);
     const { code, outcome, retryable, hint = HINTS[code] } = shown;
     const message = withoutHint(shown);
@@ -517,7 +522,7 @@ export class HttpRecords {
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {
-    const text = `${JSON.stringify(body)}\n`;
+    const text = `${jsonLine(body)}\n`;
     // The client may stop sending when it sees the answer, and then the body has no known end.
     const isSending = !request.complete && hasBody(request.headers);
     if (isSending) closeAfter(response);

@@ -1,18 +1,20 @@
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
-import { MAX_RECORD_BYTES } from "../../common/limits.ts";
+import { MAX_RECORD_BYTES, MAX_RECORD_HEADERS } from "../../common/limits.ts";
 import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
 import { checksumOf, OTHER_RECORDS, otherInput } from "../../input/same-input.ts";
 import { JsonObjects } from "../../input/json-objects.ts";
 import { JsonRecords } from "../../input/json-records.ts";
 import { asUtf8, TextLines } from "../../input/input-encoding.ts";
+import { tooManyHeaders } from "../../wire/records/header-limit.ts";
 import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import {
-  type BatchRecord,
-  encodeRecordBatch,
+  type NewRecord,
+  partOfBatch,
   recordSize,
+  splitBatch,
   withRunAt,
 } from "../../wire/records/record-batch.ts";
 import { batchRecordOf } from "../../wire/records/record-lines.ts";
@@ -21,6 +23,7 @@ import { beginsArrayOfObjects, ObjectSplitter } from "../../input/object-splitte
 import { append } from "../append.ts";
 import type { ServiceContext } from "../context.ts";
 import { HttpError, ignoredHeaders, LINES_TYPE, mediaTypeIn } from "./headers.ts";
+import { OpenBatch } from "./open-batch.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
 import type { Caller } from "../logs.ts";
 import type { PendingAppends } from "../pending-appends.ts";
@@ -80,8 +83,9 @@ export class Upload {
   #lines = 0;
   /** The number of records so far. Blank lines in JSON input are not counted. */
   #records = 0;
-  #batch: BatchRecord[] = [];
-  #batchBytes = 0;
+  readonly #batch = new OpenBatch();
+  /** Whether the request is known to be more than one batch. */
+  #isLarge = false;
   readonly #name: string | undefined;
   #producer: CursorOpened | undefined;
   /** Where the name's last batch begins, and the checksums of this request's records in it. */
@@ -158,12 +162,11 @@ export class Upload {
   }
 
   get written(): Written {
-    const ofFields = this.#json instanceof JsonObjects ? this.#json.warning : undefined;
     // The warnings describe stored records. If there are none, they would only distract from the
     // error.
     if (this.#written.records === 0) return this.#written;
 
-    const warnings = [this.#written.warning, ofFields, ...this.#warnings];
+    const warnings = [this.#written.warning, this.#json?.warning, ...this.#warnings];
     const warning = warnings.filter((text) => text !== undefined).join(". Also: ");
     return { ...this.#written, ...(warning !== "" && { warning }) };
   }
@@ -230,7 +233,7 @@ export class Upload {
     if (last !== undefined && this.#lines === 0) this.#takeWhole(last);
     else if (last !== undefined) this.#take(last);
     await this.#checkRepeat();
-    if (this.#batch.length > 0) await this.#send();
+    await this.#send();
 
     const known = this.#producer?.next ?? 0;
     if (this.#records > 0 && this.#records < known) {
@@ -285,15 +288,25 @@ export class Upload {
     if (size > MAX_RECORD_BYTES) {
       throw tooLarge(`${place} makes a record of ${size} bytes; the limit is ${MAX_RECORD_BYTES}`);
     }
+    if (record.headers.length > MAX_RECORD_HEADERS) throw tooManyHeaders(place);
     if (this.#condition !== undefined) this.#checkOneBatch();
 
-    this.#batch.push(record);
-    this.#batchBytes += size;
-    return this.#isFull && this.#condition === undefined;
+    this.#batch.add(record, size);
+    if (!this.#isFull || this.#condition !== undefined) return false;
+
+    // A request that ends exactly at a limit is one batch, so it must not be cut into segments.
+    const isBeyond = this.#batch.recordCount > BATCH_RECORDS || this.#batch.bytes > BATCH_BYTES;
+    this.#isLarge ||= isBeyond;
+    return isBeyond || this.#segmentRoom === undefined;
+  }
+
+  /** How many records the active segment still takes. Undefined without `segment.records`. */
+  get #segmentRoom(): number | undefined {
+    return this.#handlers.context.log.recoveredReplica?.proposals.recordLimit()?.room;
   }
 
   get #isFull(): boolean {
-    return this.#batch.length >= BATCH_RECORDS || this.#batchBytes >= BATCH_BYTES;
+    return this.#batch.recordCount >= BATCH_RECORDS || this.#batch.bytes >= BATCH_BYTES;
   }
 
   /** @throws LogError unless the next record is written together with all earlier ones */
@@ -313,7 +326,7 @@ export class Upload {
     }
   }
 
-  #recordIn(line: Buffer, place: string): BatchRecord | undefined {
+  #recordIn(line: Buffer, place: string): NewRecord | undefined {
     if (this.#json !== undefined) {
       const input = this.#json.read(line, place);
       return input && withRunAt(batchRecordOf(input), this.#runAtMs);
@@ -330,30 +343,40 @@ export class Upload {
     return withRunAt({ key: this.#key, value: line, headers: [] }, this.#runAtMs);
   }
 
+  /** Sends the gathered records. The batches of a large request end where segments do. */
   async #send(): Promise<void> {
+    let left = this.#batch.recordCount;
+    let rest: Uint8Array = this.#batch.take();
+    while (left > 0) {
+      const count = Math.min(left, (this.#isLarge && this.#segmentRoom) || left);
+      const batch = count === left ? rest : partOfBatch(rest, 0, count);
+      left -= count;
+      rest = rest.subarray(batch.length);
+      await this.#sendBatch(batch, count, this.#records - left);
+    }
+  }
+
+  /** @param records the number of the request's records up to the end of this batch */
+  async #sendBatch(batch: Uint8Array, recordCount: number, records: number): Promise<void> {
     const { context, pending, rights } = this.#handlers;
-    const recordCount = this.#batch.length;
     const { expectLastKeyOffset, expectNoKey } = this.#condition ?? {};
     if ((expectLastKeyOffset ?? expectNoKey) !== undefined) {
-      checkKeyCondition(this.#batch, expectLastKeyOffset ?? null);
+      checkKeyCondition(splitBatch(batch), expectLastKeyOffset ?? null);
     }
 
-    const batch = encodeRecordBatch(this.#batch);
-    this.#batch = [];
-    this.#batchBytes = 0;
     const request = {
       ...this.#condition,
       batch,
       recordCount,
       producerId: this.#producer?.id ?? 0,
       producerEpoch: this.#producer?.epoch ?? 0,
-      producerSequence: this.#producer === undefined ? 0 : this.#records - recordCount,
+      producerSequence: this.#producer === undefined ? 0 : records - recordCount,
     };
 
     const { offset } = await append(context, pending, request, { rights });
     const { firstOffset = offset } = this.#written;
     const lastOffset = offset + recordCount - 1;
-    this.#written = { ...this.#written, records: this.#records, firstOffset, lastOffset };
+    this.#written = { ...this.#written, records, firstOffset, lastOffset };
   }
 }
 

@@ -118,8 +118,10 @@ export class Importer extends Command {
 
 export const PRINTING_GROUP = "printers";
 
-/** The fraction of records that have to wait for the reader of the pipe. */
+/** The fraction of writes that have to wait for the reader of the pipe. */
 const BUSY_SHARE = 0.1;
+/** Up to three short records share a write. */
+const PIPE_BYTES = 500;
 
 /** Simulates `balsa tail --group` writing into a pipe whose reader is sometimes busy. */
 export class Printer extends Command {
@@ -128,12 +130,13 @@ export class Printer extends Command {
     const received = watchMembership(this.name, host, operations);
     let written = Promise.resolve();
     const pipe: RecordOutput = {
-      write: ({ offset }) => {
+      maxBytes: PIPE_BYTES,
+      write: (records) => {
         received();
         host.handle();
         written = written.then(async () => {
           if (this.random.next() < BUSY_SHARE) await host.sleep(randomInteger(this.random, 1, 300));
-          operations.programs.printed.push(offset);
+          operations.programs.printed.push(...records.map(({ offset }) => offset));
         });
         return written;
       },

@@ -105,6 +105,7 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
     ...(isLight && !has("logs") && random.next() < ONE_SEGMENT_SHARE && { segmentBytes: 1 << 20 }),
     fewClients: isLight,
     compression: has("compression"),
+    ...(parseMix(faults).usesLz4 && { codec: "lz4" as const }),
     encryption: has("encryption"),
     names: has("names"),
     logs: has("logs") || partitions,

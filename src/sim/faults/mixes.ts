@@ -116,6 +116,8 @@ export interface Mix {
   readonly switchesPolicy?: true;
   /** If true, segments end after few records, windows of time are short, and both change. */
   readonly countsRecords?: true;
+  /** The nodes compress with lz4 in place of deflate. */
+  readonly usesLz4?: true;
   /** If set, each run has one of the kinds in this pattern, and no random faults. */
   readonly pattern?: FaultPattern;
 }
@@ -159,6 +161,8 @@ export const FAULT_MIXES = {
   all: { kinds: ALL },
   /** The faults of `all`, on nodes that keep cold files compressed. */
   compressed: { kinds: ALL, features: ["compression"] },
+  /** This is like the mix above, but its files are compressed with lz4. */
+  lz4: { kinds: ALL, features: ["compression"], usesLz4: true },
   /** The faults of `all`, on nodes that encrypt their records and get a new key during the run. */
   encrypted: { kinds: ALL, features: ["encryption"] },
   /**

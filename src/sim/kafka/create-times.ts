@@ -1,4 +1,4 @@
-import type { BatchRecord } from "../../wire/records/record-batch.ts";
+import type { NewRecord } from "../../wire/records/record-batch.ts";
 import { nameOfRecord } from "../observations/read-log.ts";
 
 /**
@@ -6,7 +6,7 @@ import { nameOfRecord } from "../observations/read-log.ts";
  * record. The timestamp is a hash of the record's name, so any reader can check it, and the
  * timestamps in a log are not in order.
  */
-export function createTimeOf(record: BatchRecord): number | undefined {
+export function createTimeOf(record: NewRecord): number | undefined {
   const name = nameOfRecord(record);
   if (!name.includes("kafka-")) return undefined;
   const hash = Buffer.from(name).reduce((sum, byte) => (sum * 1021 + byte) % 2 ** 41, 0);

@@ -1,4 +1,5 @@
-import { plainValues, toBatchRecord } from "../../client/record.ts";
+import { encodeInputs, plainValues } from "../../client/record.ts";
+import { decodeRecordBatch } from "../../wire/records/record-batch.ts";
 import type { RequestOf, ResponseOf } from "../../kafka/protocol/api.ts";
 import { PRODUCE } from "../../kafka/protocol/data.ts";
 import { type KafkaProducer, writeBatches } from "../../kafka/records/batches.ts";
@@ -176,9 +177,10 @@ export function produceRequest(
   { inputs }: DrawnBatch,
   producer: KafkaProducer | undefined,
 ): RequestOf<typeof PRODUCE> {
-  const records = inputs
-    .map((input) => toBatchRecord(input, plainValues))
-    .map((record) => ({ ...record, createTime: createTimeOf(record) }));
+  const records = decodeRecordBatch(encodeInputs(inputs, plainValues)).map((record) => ({
+    ...record,
+    createTime: createTimeOf(record),
+  }));
   const batch = { baseOffset: 0, nextOffset: records.length, timestamp: 0, producer, records };
   const topics = topic.asking({ records: writeBatches([batch]) });
   return { transactionalId: null, acks: -1, topics };

@@ -6,7 +6,11 @@ import type { LogApi } from "../../runtime/node-api.ts";
 import type { ReadAnswer } from "../../runtime/replica/reads/read-api.ts";
 import { iterateFrames } from "../../wire/records/frame-records.ts";
 import type { ReadResponse } from "../../wire/messages/log-messages.ts";
-import { type BatchRecord, decodeRecordBatch } from "../../wire/records/record-batch.ts";
+import {
+  type BatchRecord,
+  decodeRecordBatch,
+  type NewRecord,
+} from "../../wire/records/record-batch.ts";
 import type { ReadEntry, ReadLog, ReadOperation } from "./history.ts";
 import type { SeenRecord } from "./queues-record.ts";
 
@@ -144,7 +148,7 @@ export function recordsOf(
  * Returns the name of a record, such as `c1-17-0`. A key follows after `@`, and a tombstone ends
  * with `!`.
  */
-export function nameOfRecord({ key, value, headers }: BatchRecord): string {
+export function nameOfRecord({ key, value, headers }: NewRecord): string {
   const text = Buffer.from(value ?? headers[0]?.value ?? new Uint8Array(0)).toString();
   const name = text.slice(0, text.indexOf("|"));
   if (key === undefined) return name;

@@ -66,7 +66,7 @@ export class PlainAppender {
   async keepAppending(): Promise<never> {
     await this.#program.sleep(FIRST_APPEND_MS);
     for (;;) {
-      void this.append(1);
+      void this.#send(1, this.#orders(1));
       await this.#program.sleep(APPEND_EVERY_MS);
     }
   }
@@ -78,20 +78,21 @@ export class PlainAppender {
     while (!hosts.some(isReady)) await this.#program.sleep(RECONNECT_MS);
     this.#believed = hosts.findIndex(isReady);
     for (let batch = 0; batch < batches; batch++) {
-      void this.append(1, records);
+      void this.#send(1, this.#orders(records));
       await this.#program.sleep(FILL_EVERY_MS);
     }
   }
 
-  /** Sends one batch; when a node refuses it, up to `attempts` nodes are asked. */
-  append(attempts: number, records = 1): Promise<void> {
-    return this.#send(
-      attempts,
-      Array.from({ length: records }, () => this.#scene.nextOrder()),
-    );
+  /** Sends one batch for the user. When a node refuses it, the others are asked. */
+  append(records: number): Promise<void> {
+    return this.#send(this.#addresses.length, this.#orders(records), true);
   }
 
-  async #send(attempts: number, orders: readonly Order[]): Promise<void> {
+  #orders(count: number): readonly Order[] {
+    return Array.from({ length: count }, () => this.#scene.nextOrder());
+  }
+
+  async #send(attempts: number, orders: readonly Order[], isClicked?: true): Promise<void> {
     const { process } = this.#program;
     const asked = this.#believed;
     const to = this.#addresses[asked];
@@ -101,7 +102,7 @@ export class PlainAppender {
     const result = await this.#call(to, orders).catch((thrown: unknown) => LogError.from(thrown));
 
     const number = orders[0]?.number ?? 0;
-    const told = { kind: "append", timeMs: process.nowMs, sentMs, number, to } as const;
+    const told = { kind: "append", timeMs: process.nowMs, sentMs, number, to, isClicked } as const;
     if (!(result instanceof LogError)) {
       const { index, offset } = result;
       return this.#scene.emit({ ...told, outcome: "acknowledged", index, offset });
@@ -110,7 +111,7 @@ export class PlainAppender {
     const hinted = this.#addresses.indexOf(result.leader ?? "");
     this.#believed = hinted >= 0 ? hinted : (asked + 1) % this.#addresses.length;
     const outcome = result.code === "TIMEOUT" ? "unknown" : result.outcome;
-    if (attempts > 1 && outcome === "failed") return this.#send(attempts - 1, orders);
+    if (attempts > 1 && outcome === "failed") return this.#send(attempts - 1, orders, isClicked);
     this.#scene.emit({ ...told, outcome, code: result.code });
   }
 

@@ -212,7 +212,7 @@ export class Sandbox {
   }
 
   #append(records: number): void {
-    void this.#appender.append(this.simulation.hosts.length, records);
+    void this.#appender.append(records);
   }
 
   #timeOut(host: SimHost): void {

@@ -283,13 +283,15 @@ function pictureOf(host: SimHost): PictureChanges {
   if (!process.alive) return { process: "down", reason: undefined };
   if (node === undefined) return { process: "starting" };
 
-  const { waiting, voter, logStartOffset, highWatermark, raft } = node.defaultLog.status();
+  const status = node.defaultLog.status();
+  const { waiting, voter, logStartOffset, highWatermark, raft, corruption } = status;
   const { maintenance, settings } = node.defaultLog.recoveredReplica ?? {};
   return {
     process: process.paused ? "paused" : "up",
     reason: waiting,
     ...(raft === undefined && { role: "waiting" }),
     ...(raft !== undefined && !voter && !isLearner(raft) && { role: "nonVoter" }),
+    firstUnreadable: corruption?.stopsLog === false ? raft?.firstFaulty : undefined,
     segments: segmentsOf(host),
     segmentBytes: settings?.current()?.segmentBytes,
     snapshotIndex: maintenance?.snapshots().index ?? 0,

@@ -4,6 +4,7 @@ import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/text/event-text.ts";
 import {
+  cipherOf,
   DEFAULT_LOG,
   DEFAULT_LOG_NAME,
   isDefaultLog,
@@ -12,6 +13,7 @@ import {
   type NamedLog,
 } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
+import { MAX_CHECKPOINT_BYTES } from "../../common/limits.ts";
 import { groupByKey, versionForLogs } from "../../common/topics.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
@@ -53,6 +55,11 @@ const VERSION_INCOMPLETE = 3;
  * lower version, an older release would call it corrupt, or restore only some of its logs.
  */
 const VERSION_WITH_TOPICS = 4;
+/**
+ * The version of a backup in which a log has a `cipherId`. An older release would restore that log
+ * without it, and could not decrypt it.
+ */
+const VERSION_WITH_CIPHERS = 5;
 
 /** One file of a backup. */
 export interface BackupFile {
@@ -242,6 +249,10 @@ export async function writeBackup(
 
   const body = { version: versionOf(backup), ...backup };
   const text = `${JSON.stringify({ sha256: shaOf(body), backup: body }, undefined, 1)}\n`;
+  if (Buffer.byteLength(text) > MAX_CHECKPOINT_BYTES) {
+    const advice = "delete old segments, and raise segment.bytes";
+    throw new FatalError("config", `the logs have too many files for one backup: ${advice}`);
+  }
 
   const path = backupPath(folder, backup.id);
   await removeIfPresent(fileSystem, `${path}${UNFINISHED}`);
@@ -252,6 +263,7 @@ export async function writeBackup(
 
 /** Returns the oldest format version that can hold the backup. */
 function versionOf({ logs, missing }: Backup): number {
+  if (logs?.some(({ cipherId }) => cipherId !== undefined)) return VERSION_WITH_CIPHERS;
   const named = [...(logs ?? []), ...(missing ?? [])].filter((log) => !isDefaultLog(log));
   if (versionForLogs(named.map(({ name }) => name)) >= SINCE_VERSION.partitions) {
     return VERSION_WITH_TOPICS;
@@ -337,7 +349,7 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
   if (!isPlainObject(backup) || sha256 !== shaOf(backup)) return "its SHA-256 does not match";
 
   const { version, id, madeAt, clusterId, clusterVersion, logs, missing, deleted } = backup;
-  if (!isCount(version) || version < FIRST_VERSION || version > VERSION_WITH_TOPICS) {
+  if (!isCount(version) || version < FIRST_VERSION || version > VERSION_WITH_CIPHERS) {
     return "a version that is not known here";
   }
   if (!isText(id) || !isText(clusterId)) return "a name is missing";
@@ -372,11 +384,12 @@ function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string
   if (!Array.isArray(value) || !value.every(isPlainObject)) return "its logs are missing";
   const logs: (BackupLog & NamedLog)[] = [];
   for (const fields of value) {
-    const { id, name } = fields;
+    const { cipherId, id, name } = fields;
     if (!isLogId(id) || !isLogName(name)) return "a log has no id or no name";
+    if (cipherId !== undefined && !isLogId(cipherId)) return "a log has an invalid cipherId";
     const log = logIn(fields);
     if (typeof log === "string") return log;
-    logs.push({ id, name, ...log });
+    logs.push({ id, name, ...cipherOf({ cipherId }), ...log });
   }
   return logs;
 }
@@ -414,7 +427,7 @@ const IS_NAME_OF: Readonly<Record<string, (name: string) => boolean>> = {
 };
 
 /** Accepts only names that a log's files can have, because the names are used in paths. */
-function isBackupFile(value: unknown): value is BackupFile {
+export function isBackupFile(value: unknown): value is BackupFile {
   if (!isPlainObject(value)) return false;
   const { kind, name, bytes, sha256 }: JsonFields = value;
   if (!isText(kind) || !isText(name) || !isCount(bytes) || !isText(sha256)) return false;

@@ -1,5 +1,6 @@
 import { createHash } from "node:crypto";
 import { FatalError } from "../../common/errors.ts";
+import { mapFiles } from "../disk/file-groups.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { exists, hashOfFile, readWhole } from "../disk/files.ts";
 import { startBehind } from "../log/log-tail.ts";
@@ -99,12 +100,15 @@ export async function readStoredLog(
   let checkpoint: Checkpoint | undefined;
   let expected: Parameters<typeof continues>[1] | undefined;
 
-  for (const file of files) {
-    const path = storedPath(folder, file);
+  const find = async (file: BackupFile): Promise<FooterSummary | undefined> => {
     // The path is not enough, because each backup's own size and hash must be checked.
     const key = `${file.name} ${file.bytes} ${file.sha256}`;
-    if (!found.has(key)) found.set(key, await findFile(fileSystem, path, file));
+    if (!found.has(key)) found.set(key, await findFile(fileSystem, storedPath(folder, file), file));
+    return found.get(key);
+  };
 
+  for await (const [file, footer] of mapFiles(files, () => 0, find)) {
+    const path = storedPath(folder, file);
     if (file.kind === "checkpoint") {
       const decoded = decodeCheckpoint(await readWhole(fileSystem, path));
       if (decoded.kind !== "valid") throw corrupt(path, "the checkpoint is corrupt");
@@ -112,7 +116,6 @@ export async function readStoredLog(
       expected = startBehind(checkpoint.start);
     }
 
-    const footer = found.get(key);
     if (footer === undefined) continue;
     const begins = expected === undefined ? footer.firstIndex === 1 : continues(footer, expected);
     if (!begins) throw corrupt(path, "it does not continue what comes before it");
@@ -150,9 +153,13 @@ export async function verifyFiles(
   files: readonly BackupFile[],
   known = new Map<string, string | undefined>(),
 ): Promise<void> {
-  for (const file of files) {
+  const check = async (file: BackupFile): Promise<void> => {
     const path = storedPath(folder, file);
     if (!known.has(path)) known.set(path, await whyUnusable(fileSystem, path, file));
+  };
+
+  for await (const [file] of mapFiles(files, ({ bytes }) => bytes, check)) {
+    const path = storedPath(folder, file);
     const why = known.get(path);
     if (why !== undefined) throw corrupt(path, why);
   }

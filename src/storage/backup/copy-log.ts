@@ -2,8 +2,10 @@ import { createHash } from "node:crypto";
 import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
 import { type ErrorCode, FatalError, LogError } from "../../common/errors.ts";
+import { SNAPSHOT_CHUNK_BYTES } from "../../common/limits.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { decodeManifest, type Manifest, manifestName } from "../compaction/manifest.ts";
+import { mapFiles } from "../disk/file-groups.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
 import { startBehind } from "../log/log-tail.ts";
 import type { SegmentStart } from "../log/index-entry.ts";
@@ -58,6 +60,8 @@ export interface BackupSource {
 
 /** The node that is copied, followed by the nodes to ask if its copy of a file is corrupt. */
 export type BackupSources = readonly [BackupSource, ...BackupSource[]];
+
+type FileSource = Pick<BackupSource, "nodeId" | "read">;
 
 interface CopyOptions {
   readonly fileSystem: FileSystem;
@@ -192,15 +196,10 @@ class Copy {
     const gap = uncovered({ start, manifest: base?.manifest }, logStartOffset);
     if (gap !== undefined) throw lacking(gap);
 
-    let end = base?.position;
-    let expected = base?.start;
-    for (const segment of segments) {
-      if (segment.firstIndex <= start.index) continue;
-      if (segment.state !== "sealed" && segment.state !== "remote") break;
-      const footer = await this.#copySegment(segment, expected);
-      expected = startAfter(footer);
-      end = endOf(footer);
-    }
+    const afterBase = segments.filter(({ firstIndex }) => firstIndex > start.index);
+    const open = afterBase.findIndex(({ state }) => state !== "sealed" && state !== "remote");
+    const sealed = open === -1 ? afterBase : afterBase.slice(0, open);
+    const end = (await this.#copySegments(sealed, base?.start)) ?? base?.position;
 
     const next = (end ?? start).index + 1;
     if (next < rolledAt) throw lacking(`the entries ${next} to ${rolledAt - 1}`);
@@ -209,10 +208,9 @@ class Copy {
     // The compacted files come last, because the node keeps them for the backup. It does not keep
     // the segments, which the next compaction deletes.
     for (const { name: file, bytes, sha256 } of base?.manifest?.files ?? []) {
-      await this.#store(
-        { kind: "compacted", name: file, bytes, sha256 },
-        { kind: "compacted", sha256 },
-      );
+      const compacted = { kind: "compacted", name: file, bytes, sha256 } as const;
+      await this.#store(compacted, { kind: "compacted", sha256 }, sources);
+      this.#files.push(compacted);
     }
 
     const files = this.#files.toSorted(
@@ -262,29 +260,60 @@ class Copy {
     throw new FileGone(this.#options.sources[0].nodeId, wanted);
   }
 
-  /** Reads the footer first, because its hash tells whether the folder already has the segment. */
-  async #copySegment(
-    { firstIndex, bytes }: Pick<SegmentStatus, "firstIndex" | "bytes">,
-    expected: SegmentStart | undefined,
-  ): Promise<Footer> {
-    const wanted = { kind: "segment", index: firstIndex } as const;
-    const footer = await this.#footerOf(wanted, bytes);
-    if (expected !== undefined && !continues(footer, expected)) {
-      throw new FatalError(
-        "corruption",
-        `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
-          "next: check the nodes with `balsa verify DIR`",
-      );
+  /** Returns the end of the last segment. @param start where the first one must begin */
+  async #copySegments(
+    segments: readonly ListedSegment[],
+    start: SegmentStart | undefined,
+  ): Promise<BackupPosition | undefined> {
+    let end: BackupPosition | undefined;
+    let expected = start;
+    // Earlier backups have the oldest segments, so after a new one the others are new too.
+    let isNew = false;
+    const copy = (segment: ListedSegment) => this.#copySegment(segment, isNew);
+
+    for await (const [{ firstIndex }, { file, footer }] of mapFiles(segments, bytesOf, copy)) {
+      if (expected !== undefined && !continues(footer, expected)) {
+        throw new FatalError(
+          "corruption",
+          `the segment that begins with entry ${firstIndex} does not continue the one before it; ` +
+            "next: check the nodes with `balsa verify DIR`",
+        );
+      }
+
+      this.#files.push(file);
+      isNew = this.#stored.get(storedPath(this.#options.folder, file)) !== 0;
+      expected = startAfter(footer);
+      end = endOf(footer);
     }
+    return end;
+  }
+
+  /**
+   * Reads the footer first, because its hash tells whether the folder already has the segment.
+   * @param isNew true if it probably has not, so that a small segment is fetched with its footer
+   */
+  async #copySegment(
+    { firstIndex, bytes }: ListedSegment,
+    isNew: boolean,
+  ): Promise<{ readonly file: BackupFile; readonly footer: Footer }> {
+    const wanted = { kind: "segment", index: firstIndex } as const;
+    const all = this.#options.sources;
+    const sources = isNew && bytes <= SNAPSHOT_CHUNK_BYTES ? all.map(readingOnce) : all;
+    const footer = await this.#footerOf(wanted, bytes, sources);
 
     const name = `${String(footer.baseOffset).padStart(20, "0")}-${firstIndex}.log`;
     const sha256 = Buffer.from(footer.sha256).toString("hex");
-    await this.#store({ kind: "segment", name, bytes, sha256 }, wanted);
-    return footer;
+    const file = { kind: "segment", name, bytes, sha256 } as const;
+    await this.#store(file, wanted, sources);
+    return { file, footer };
   }
 
-  async #footerOf(wanted: SourceFile, bytes: number): Promise<Footer> {
-    for (const source of this.#options.sources) {
+  async #footerOf(
+    wanted: SourceFile,
+    bytes: number,
+    sources: readonly FileSource[],
+  ): Promise<Footer> {
+    for (const source of sources) {
       const footer = await readFooter(remoteFile(source, wanted), bytes).catch(unlessUnavailable);
       if (typeof footer === "object") return footer;
     }
@@ -295,14 +324,18 @@ class Copy {
     const sha256 = createHash("sha256").update(content).digest("hex");
     const file: BackupFile = { kind, name, bytes: content.length, sha256 };
     const fault = await this.#storeWith(file, (into) => into.write([content], 0));
-    if (fault === undefined) return;
+    if (fault === undefined) return void this.#files.push(file);
     const path = storedPath(this.#options.folder, file);
     throw new FatalError("corruption", `${path}: ${fault.what}; next: check this disk`);
   }
 
   /** Copies a file from the first node whose copy is intact, unless the folder has it. */
-  async #store(file: BackupFile, wanted: SourceFile): Promise<void> {
-    const { name = DEFAULT_LOG_NAME, sources, notes } = this.#options;
+  async #store(
+    file: BackupFile,
+    wanted: SourceFile,
+    sources: readonly FileSource[],
+  ): Promise<void> {
+    const { name = DEFAULT_LOG_NAME, notes } = this.#options;
 
     const faults: string[] = [];
     for (const source of sources) {
@@ -318,7 +351,7 @@ class Copy {
       }
     }
 
-    if (faults.length === 0) throw new FileGone(sources[0].nodeId, wanted);
+    if (faults.length === 0) throw new FileGone(this.#options.sources[0].nodeId, wanted);
     throw new FatalError("corruption", `no node has an intact copy: ${faults.join("; ")}`);
   }
 
@@ -342,7 +375,6 @@ class Copy {
     }
 
     this.#newBytes += this.#stored.get(path) ?? 0;
-    this.#files.push(file);
     return undefined;
   }
 }
@@ -381,7 +413,7 @@ const PIECES_AT_ONCE = 8;
 
 /** Copies a whole file. All pieces but the last have the length of the first. @throws FileGone */
 async function copyFrom(
-  source: BackupSource,
+  source: FileSource,
   wanted: SourceFile,
   into: Pick<File, "write">,
 ): Promise<void> {
@@ -413,7 +445,7 @@ async function copyFrom(
  * again releases those of the earlier list, so it is done only after a miss.
  */
 async function firstPiece(
-  source: BackupSource,
+  source: FileSource,
   wanted: SourceFile,
 ): ReturnType<BackupSource["read"]> {
   const piece = await source.read(wanted, 0);
@@ -422,7 +454,25 @@ async function firstPiece(
   return source.read(wanted, 0);
 }
 
-function remoteFile(source: BackupSource, wanted: SourceFile): Pick<File, "read"> {
+/** Returns a source for one file that fits into a piece. It asks the node only once. */
+function readingOnce(source: FileSource): FileSource {
+  let first: ReturnType<FileSource["read"]> | undefined;
+  return {
+    nodeId: source.nodeId,
+    async read(wanted, position) {
+      const piece = await (first ??= source.read(wanted, 0));
+      if (piece === undefined) return undefined;
+      if (position >= piece.bytes.length) return source.read(wanted, position);
+      return { totalBytes: piece.totalBytes, bytes: piece.bytes.subarray(position) };
+    },
+  };
+}
+
+function bytesOf({ bytes }: ListedSegment): number {
+  return bytes;
+}
+
+function remoteFile(source: FileSource, wanted: SourceFile): Pick<File, "read"> {
   return {
     async read(into, position) {
       let filled = 0;

@@ -1,5 +1,11 @@
 import { FatalError, LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG, isDefaultLog, type LogRef, type NamedLog } from "../../common/log-id.ts";
+import {
+  cipherOf,
+  DEFAULT_LOG,
+  isDefaultLog,
+  type LogRef,
+  type NamedLog,
+} from "../../common/log-id.ts";
 import { byCreation, topicOf } from "../../common/topics.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import {
@@ -180,11 +186,12 @@ function withoutFiles(previous: Backup | undefined): BackupLog {
 async function copyNamed(
   options: CreateOptions,
   log: LogToCopy,
-  { id, name }: NamedLog,
+  logRef: NamedLog,
 ): Promise<(BackupLog & NamedLog) | undefined> {
+  const { id, name } = logRef;
   try {
     const copied = await copyLog({ ...options, name, sources: await log.sources() });
-    if (copied !== undefined) return { id, name, ...copied };
+    if (copied !== undefined) return { id, name, ...cipherOf(logRef), ...copied };
     throw notSealed(name);
   } catch (thrown) {
     if (!(thrown instanceof LogError) || thrown.code !== "LOG_NOT_FOUND") throw thrown;

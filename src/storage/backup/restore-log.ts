@@ -253,9 +253,10 @@ export interface RestoredPlace {
 export async function restoreLog(
   place: BackupPlace,
   contents: LogContents,
-  { path, cluster, clusterVersion, entries }: RestoredPlace,
+  target: RestoredPlace,
 ): Promise<void> {
   const { fileSystem } = place;
+  const { path } = target;
   const { checkpoint, segments, snapshot, activeBytes, end } = contents;
   const [log, snapshots] = [join(path, LOG_DIRECTORY), join(path, SNAPSHOT_DIRECTORY)];
 
@@ -274,35 +275,58 @@ export async function restoreLog(
     }
   }
   if (checkpoint !== undefined) await fileSystem.syncDirectory(snapshots);
+  await checkpoints.close();
 
-  const hardState = await writeHardState(fileSystem, path, contents);
+  const [first, last] = [segments[0]?.footer, segments.at(-1)?.footer];
+  const hasManifest = snapshot.some(({ kind }) => kind === "manifest");
+  await completeLog(fileSystem, { first, last, checkpoint, hasManifest, end }, target);
+}
+
+/** The files of a backup in the directory of a log. The last segment is already cut. */
+export interface CopiedFiles extends Pick<LogContents, "checkpoint"> {
+  readonly first: FooterSummary | undefined;
+  readonly last: FooterSummary | undefined;
+  readonly hasManifest: boolean;
+  readonly end: Pick<BackupPosition, "index" | "offset">;
+}
+
+/** Turns the copied files into a log that lacks only its identity. */
+export async function completeLog(
+  fileSystem: FileSystem,
+  files: CopiedFiles,
+  { path, cluster, clusterVersion, entries }: RestoredPlace,
+): Promise<void> {
+  const log = join(path, LOG_DIRECTORY);
+  const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), []);
+  const hardState = await writeHardState(fileSystem, path, files);
   let failure: FatalError | undefined;
   const listener = { ...SILENT, failed: (error: FatalError) => void (failure ??= error) };
-  const restored = await openSegmentedLog({
-    fileSystem,
-    directory: log,
-    hardState,
-    chainSeed: initialChain(cluster),
-    listener,
-    checkpoints,
-    notes: [],
-  });
 
-  const { last, nextOffset } = restored.tail;
-  if (restored.corrupt.length > 0 || last.index !== end.index || nextOffset !== end.offset) {
-    throw new FatalError("corruption", `${log}: the log differs from the backup; check the disk`);
+  try {
+    const chainSeed = initialChain(cluster);
+    const parts = { fileSystem, directory: log, hardState, chainSeed, listener, checkpoints };
+    const restored = await openSegmentedLog({ ...parts, notes: [] });
+
+    const { last, nextOffset } = restored.tail;
+    const { index, offset } = files.end;
+    if (restored.corrupt.length > 0 || last.index !== index || nextOffset !== offset) {
+      failure = new FatalError(
+        "corruption",
+        `${log}: the log differs from the backup; check the disk`,
+      );
+    } else if (entries.length > 0) {
+      // A default log that no backup has gets the catalogue as its first entries.
+      const term = Term(Math.max(1, last.term));
+      const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
+      // Time 0 gives the new entries the time of the last entry, so all nodes write the same bytes.
+      restored.append(stampBlock(restored.tail, rolling, term, 0, entries));
+    }
+    await restored.close();
+  } finally {
+    await checkpoints.close();
+    await hardState.close();
   }
-
-  // A default log that no backup has gets the catalogue as its first entries.
-  const term = Term(Math.max(1, last.term));
-  const rolling = { segmentBytes: Number.MAX_SAFE_INTEGER, segmentMs: undefined };
-  // Time 0 gives the new entries the time of the last entry, so all nodes write the same bytes.
-  if (entries.length > 0) restored.append(stampBlock(restored.tail, rolling, term, 0, entries));
-
-  await restored.close();
   if (failure !== undefined) throw failure;
-  await checkpoints.close();
-  await hardState.close();
 
   const disks = { clusterVersion, marks: new Map(), before: new Map() };
   await writeRecord(fileSystem, path, KNOWN_DISKS_FORMAT, disks);
@@ -334,10 +358,8 @@ async function copy(
 async function writeHardState(
   fileSystem: FileSystem,
   path: string,
-  { checkpoint, segments, snapshot }: LogContents,
+  { checkpoint, first, hasManifest, last }: CopiedFiles,
 ): Promise<HardStateStore> {
-  const [first, last] = [segments[0]?.footer, segments.at(-1)?.footer];
-  const manifest = snapshot.some(({ kind }) => kind === "manifest");
   const refOf = ({ baseOffset, firstIndex }: FooterSummary) => ({ baseOffset, firstIndex });
   const start = checkpoint?.start;
   const lastTerm = last?.lastTerm ?? start?.last.term ?? 0;
@@ -350,7 +372,7 @@ async function writeHardState(
     firstSegment: first && refOf(first),
     activeSegment: last && refOf(last),
     lastIncluded: start?.last,
-    compactedTo: manifest && start !== undefined ? start.last.index : LogIndex(0),
+    compactedTo: hasManifest && start !== undefined ? start.last.index : LogIndex(0),
     // Without a segment the log is created empty, as after InstallSnapshot.
     reset: first === undefined ? start : undefined,
     journalId: undefined,

@@ -1,10 +1,11 @@
 import { createHash } from "node:crypto";
 import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
+import type { CodecName } from "../compression/codecs.ts";
 import {
   type BlockPlace,
+  compressBlock,
   CompressedFile,
-  deflateBlock,
   deflateName,
   encodeHead,
   encodeTrailer,
@@ -24,6 +25,7 @@ import type { RunPorts } from "./types.ts";
 export interface CompressionTask {
   /** The path of a sealed segment's `.log` file, or of a compacted file. */
   readonly path: string;
+  readonly codec: CodecName;
   /** The uncompressed size of each block. It is {@link DEFAULT_BLOCK_BYTES}, except in tests. */
   readonly blockBytes: number;
   /** The number of bytes that must stay free on the disk. */
@@ -72,12 +74,12 @@ export async function compressFile(
     if (room < (await file.size())) return { kind: "noRoom" };
     const plain = await readFooterOf(file);
     if (plain === undefined) return { kind: "corrupt" };
-    if (task.samplesFirst === true && !(await mayShrink(plain, task.blockBytes))) {
+    if (task.samplesFirst === true && !(await mayShrink(plain, task))) {
       return { kind: "unpromising" };
     }
 
     await removeDeflated(fileSystem, path);
-    const result = await write(fileSystem, plain, task.blockBytes, limiter);
+    const result = await write(fileSystem, plain, task, limiter);
     if (result.kind !== "done") await removeDeflated(fileSystem, path);
     return result;
   } catch (thrown) {
@@ -97,9 +99,13 @@ interface PlainFile {
 }
 
 /** Tries one whole block, which shows repeated values, and then pieces from all over the file. */
-async function mayShrink({ file, coveredBytes }: PlainFile, blockBytes: number): Promise<boolean> {
+async function mayShrink(
+  { file, coveredBytes }: PlainFile,
+  { blockBytes, codec }: CompressionTask,
+): Promise<boolean> {
   const blocks = Math.ceil(coveredBytes / blockBytes);
-  if (shrinks(await readPiece(file, Math.floor(blocks / 2) * blockBytes, blockBytes))) return true;
+  const middle = await readPiece(file, Math.floor(blocks / 2) * blockBytes, blockBytes);
+  if (shrinks(codec, middle)) return true;
 
   const count = Math.min(blocks, MAX_SAMPLE_PIECES);
   const pieces: Uint8Array[] = [];
@@ -107,29 +113,29 @@ async function mayShrink({ file, coveredBytes }: PlainFile, blockBytes: number):
     const share = (n + ((n * GOLDEN_RATIO) % 1)) / count;
     pieces.push(await readPiece(file, Math.floor(share * coveredBytes), SAMPLE_PIECE_BYTES));
   }
-  return shrinks(Buffer.concat(pieces));
+  return shrinks(codec, Buffer.concat(pieces));
 }
 
 /** A sample may shrink much less than its file, so it needs to save only a twentieth. */
-function shrinks(sample: Uint8Array): boolean {
-  return deflateBlock(sample).storedBytes < sample.length - sample.length / 20;
+function shrinks(codec: CodecName, sample: Uint8Array): boolean {
+  return compressBlock(codec, sample).storedBytes < sample.length - sample.length / 20;
 }
 
 async function write(
   fileSystem: FileSystem,
   plain: PlainFile,
-  blockBytes: number,
+  task: CompressionTask,
   limiter: RateLimiter,
 ): Promise<CompressionResult> {
   const logicalBytes = await plain.file.size();
   const file = await fileSystem.open(deflateName(plain.file.path), "create");
 
   try {
-    const written = await writeBlocks(plain, logicalBytes, file, blockBytes, limiter);
+    const written = await writeBlocks(plain, logicalBytes, file, task, limiter);
     if (written === undefined) return { kind: "corrupt" };
 
     const { blocks } = written;
-    const head = { blockBytes, logicalBytes, blocks };
+    const head = { codec: task.codec, blockBytes: task.blockBytes, logicalBytes, blocks };
     const storedBytes = storedFileBytes(head);
     if (storedBytes > logicalBytes - logicalBytes / 8) return { kind: "larger" };
 
@@ -156,7 +162,7 @@ async function writeBlocks(
   plain: PlainFile,
   bytes: number,
   file: File,
-  blockBytes: number,
+  { blockBytes, codec }: CompressionTask,
   limiter: RateLimiter,
 ): Promise<{ readonly blocks: readonly BlockPlace[]; readonly plainCrc: number } | undefined> {
   const hash = createHash("sha256");
@@ -174,7 +180,8 @@ async function writeBlocks(
     const chunks: Uint8Array[] = [];
     let written = 0;
     for (let from = 0; from < piece.length; from += blockBytes) {
-      const { stored, storedBytes, crc } = deflateBlock(piece.subarray(from, from + blockBytes));
+      const block = piece.subarray(from, from + blockBytes);
+      const { stored, storedBytes, crc } = compressBlock(codec, block);
       blocks.push({ storedBytes, crc });
       chunks.push(stored);
       written += storedBytes;

@@ -1,9 +1,10 @@
-import { crc32, deflateRawSync, inflateRawSync } from "node:zlib";
+import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
 import { FRAME_VERSION, readU64, viewOf, writeU64 } from "../../common/frame.ts";
 import { readAt, removeIfPresent } from "../disk/files.ts";
 import { unknownVersion } from "../disk/corruption.ts";
 import type { File, FileSystem } from "../disk/file-system.ts";
+import { type CodecName, codecNamed } from "./codecs.ts";
 
 /** Corruption in a compressed file outside its blocks. */
 export interface HeadFault {
@@ -107,7 +108,7 @@ export class CompressedFile implements File {
   async #block(at: number): Promise<Uint8Array | undefined> {
     const place = this.#head.blocks[at] as BlockPlace;
     const stored = await readAt(this.#file, this.#positions[at] as number, place.storedBytes);
-    return inflateBlock(stored, place, logicalBytesOf(this.#head, at));
+    return inflateBlock(this.#head, at, stored);
   }
 
   async #holds(bytes: Uint8Array, position: number): Promise<boolean> {
@@ -150,13 +151,17 @@ function ofLaterVersion({ path: file }: File, byte: number): Error {
  *
  * ```
  *  0 magic "BALSAZIP"   |  8 version u32 | 12 blockBytes u32
- * 16 logicalBytes u64   | 24 blocks u32  | 28 zero u32
+ * 16 logicalBytes u64   | 24 blocks u32  | 28 codec u32
  * 32 blocks × { storedBytes u32, crc u32 }
  *    crc u32 of all before it
  * ```
  */
-const COMPRESSION_VERSION = 1;
 const HEAD_FIXED_BYTES = 32;
+/** The fields `version` and `codec`. Deflate has version 1, which all releases can read. */
+const FORMATS = {
+  deflate: { version: 1, id: 0 },
+  lz4: { version: 2, id: 1 },
+} as const satisfies Record<CodecName, object>;
 /** The size of the trailer after the second head: headBytes u32, its crc u32, and the magic. */
 const TRAILER_BYTES = 16;
 /** The number of uncompressed bytes in each block except the last. */
@@ -173,6 +178,7 @@ export interface BlockPlace {
 }
 
 interface Head {
+  readonly codec: CodecName;
   readonly blockBytes: number;
   /** Size of the plain file. */
   readonly logicalBytes: number;
@@ -184,19 +190,20 @@ export function headBytesFor(blocks: number): number {
 }
 
 /** Returns the number of uncompressed bytes in block number `at`. */
-export function logicalBytesOf({ blockBytes, logicalBytes }: Head, at: number): number {
+function logicalBytesOf({ blockBytes, logicalBytes }: Head, at: number): number {
   return Math.min(blockBytes, logicalBytes - at * blockBytes);
 }
 
-export function encodeHead({ blockBytes, logicalBytes, blocks }: Head): Uint8Array {
+export function encodeHead({ codec, blockBytes, logicalBytes, blocks }: Head): Uint8Array {
   const bytes = new Uint8Array(headBytesFor(blocks.length));
   const view = viewOf(bytes);
 
   bytes.set(MAGIC);
-  view.setUint32(8, COMPRESSION_VERSION, true);
+  view.setUint32(8, FORMATS[codec].version, true);
   view.setUint32(12, blockBytes, true);
   writeU64(view, 16, logicalBytes);
   view.setUint32(24, blocks.length, true);
+  view.setUint32(28, FORMATS[codec].id, true);
 
   for (const [at, { storedBytes, crc }] of blocks.entries()) {
     view.setUint32(HEAD_FIXED_BYTES + PLACE_BYTES * at, storedBytes, true);
@@ -223,7 +230,12 @@ export function decodeHead(bytes: Uint8Array): Head | "corrupt" | "version" {
   const view = viewOf(bytes);
   const crcAt = bytes.length - 4;
   if (view.getUint32(crcAt, true) !== crc32(bytes.subarray(0, crcAt))) return "corrupt";
-  if (view.getUint32(8, true) !== COMPRESSION_VERSION) return "version";
+
+  const [version, id] = [view.getUint32(8, true), view.getUint32(28, true)];
+  const codec = (Object.keys(FORMATS) as CodecName[]).find(
+    (name) => FORMATS[name].version === version && FORMATS[name].id === id,
+  );
+  if (codec === undefined) return "version";
 
   const blocks: BlockPlace[] = [];
   for (let at = HEAD_FIXED_BYTES; at < crcAt; at += PLACE_BYTES) {
@@ -231,6 +243,7 @@ export function decodeHead(bytes: Uint8Array): Head | "corrupt" | "version" {
   }
 
   const head = {
+    codec,
     blockBytes: view.getUint32(12, true),
     logicalBytes: readU64(view, 16),
     blocks,
@@ -269,31 +282,35 @@ export function storedFileBytes({ blocks }: Head): number {
   return sum;
 }
 
-/** Deflates a block; it is stored unchanged if that does not make it smaller. */
-export function deflateBlock(plain: Uint8Array): { readonly stored: Uint8Array } & BlockPlace {
-  const deflated = deflateRawSync(plain);
-  const stored = deflated.length < plain.length ? deflated : plain;
+/** Compresses a block; it is stored unchanged if that does not make it smaller. */
+export function compressBlock(
+  codec: CodecName,
+  plain: Uint8Array,
+): { readonly stored: Uint8Array } & BlockPlace {
+  const compressed = codecNamed(codec).compress(plain);
+  const stored = compressed.length < plain.length ? compressed : plain;
   return { stored, storedBytes: stored.length, crc: crc32(stored) };
 }
 
-/** Inflates a stored block. Returns undefined if the block is corrupt. */
-export function inflateBlock(
-  stored: Uint8Array,
-  { storedBytes, crc }: BlockPlace,
-  logicalBytes: number,
-): Uint8Array | undefined {
+/** Inflates the stored bytes of block number `at`. Returns undefined if they are corrupt. */
+export function inflateBlock(head: Head, at: number, stored: Uint8Array): Uint8Array | undefined {
+  const { storedBytes, crc } = head.blocks[at] as BlockPlace;
+  const logicalBytes = logicalBytesOf(head, at);
   if (stored.length !== storedBytes || crc32(stored) !== crc) return undefined;
   if (storedBytes === logicalBytes) return stored;
 
+  // A library that fails to load must not pass for corruption, so this comes before the `try`.
+  const codec = codecNamed(head.codec);
   try {
-    const plain = inflateRawSync(stored, { maxOutputLength: logicalBytes });
+    const plain = codec.decompress(stored, logicalBytes);
     return plain.length === logicalBytes ? plain : undefined;
   } catch {
-    // The bytes are not valid deflate data, or they inflate to more than the block's size.
+    // The bytes are not valid for the codec, or they inflate to more than the block's size.
     return undefined;
   }
 }
 
+/** An unfinished file has this suffix, whatever its codec is. */
 const SUFFIX = ".deflate";
 const MAY_BE_COMPRESSED = /\.(?:log|compacted)$/;
 

@@ -7,7 +7,6 @@ import {
   type HeadFault,
   headLength,
   inflateBlock,
-  logicalBytesOf,
   mayBeCompressed,
   removeDeflated,
 } from "./compressed-file.ts";
@@ -121,7 +120,7 @@ export function plainBytes(file: Uint8Array): Uint8Array {
   let position = headLength(file) ?? 0;
   for (const [at, place] of head.blocks.entries()) {
     const stored = file.subarray(position, position + place.storedBytes);
-    const block = inflateBlock(stored, place, logicalBytesOf(head, at));
+    const block = inflateBlock(head, at, stored);
     if (block !== undefined) plain.set(block, at * head.blockBytes);
     position += place.storedBytes;
   }

@@ -1,5 +1,6 @@
 import type { Hash } from "node:crypto";
 import { assert } from "../../common/assert.ts";
+import { MAX_CHECKPOINT_BYTES } from "../../common/limits.ts";
 import { type File, type FileSystem, withFile } from "./file-system.ts";
 import { directoryOf, join } from "./layout.ts";
 
@@ -44,8 +45,15 @@ export async function unlessDeleted<T>(
   }
 }
 
+/**
+ * Reads a file that has a checksum, such as a manifest. None is larger than a checkpoint may be, so
+ * a larger one is not read: the result is empty, which its decoder reports as corrupt.
+ */
 export async function readWhole(fileSystem: FileSystem, path: string): Promise<Uint8Array> {
-  return withFile(fileSystem, path, "read", async (file) => readAt(file, 0, await file.size()));
+  return withFile(fileSystem, path, "read", async (file) => {
+    const size = await file.size();
+    return readAt(file, 0, size > MAX_CHECKPOINT_BYTES ? 0 : size);
+  });
 }
 
 /** Reads `length` bytes from `position`, or fewer if the file ends first. */

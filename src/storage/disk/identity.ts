@@ -1,6 +1,6 @@
 import { crc32 } from "node:zlib";
 import type { FatalError } from "../../common/errors.ts";
-import { isLogId, isLogName } from "../../common/log-id.ts";
+import { cipherOf, isLogId, isLogName } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import { CorruptionError, START_EMPTY } from "./corruption.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity, Voter } from "../types.ts";
@@ -17,15 +17,18 @@ import {
 /**
  * The format of the identity. The body is `{nodeId, diskId, forgot?, retired?, cluster?:
  * {clusterId, voters: [{nodeId, diskId}], formed, initialVersion?, firstChain?}, hasLogs?, log?:
- * {id, name, preferred, settings}}`. The version of this record is the version of the whole data
- * directory.
+ * {id, name, preferred, settings, cipherId?, originIndex?}}`. The version of this record is the
+ * version of the whole data directory.
  */
 export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
   name: IDENTITY_FILE,
   magic: "BALSA-ID",
-  version: 2,
-  // Named logs require version 2, because an older program would overlook them.
-  versionOf: ({ hasLogs, log }) => (hasLogs === true || log !== undefined ? 2 : 1),
+  version: 3,
+  // An older program would overlook named logs, and then the fields of a restored or copied log.
+  versionOf({ hasLogs, log }) {
+    if ((log?.cipherId ?? log?.originIndex) !== undefined) return 3;
+    return hasLogs === true || log !== undefined ? 2 : 1;
+  },
   // This size leaves room for more voters than a cluster should have.
   fileBytes: 4096,
   encode: (identity) => ({ ...identity }),
@@ -47,10 +50,15 @@ export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
   },
 };
 
-function decodeNamed({ id, name, preferred, settings }: JsonFields): NamedIdentity | undefined {
+function decodeNamed(fields: JsonFields): NamedIdentity | undefined {
+  const { cipherId, id, name, originIndex, preferred, settings } = fields;
   if (!isLogId(id) || !isLogName(name) || !isPlainObject(settings)) return undefined;
   if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
-  return { id, name, preferred, settings };
+  if (cipherId !== undefined && !isLogId(cipherId)) return undefined;
+  if (originIndex !== undefined && !isCount(originIndex)) return undefined;
+
+  const copied = { ...cipherOf({ cipherId }), ...(originIndex !== undefined && { originIndex }) };
+  return { id, name, preferred, settings, ...copied };
 }
 
 function decodeCluster(fields: JsonFields): ClusterIdentity | undefined {

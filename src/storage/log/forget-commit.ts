@@ -1,6 +1,7 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { viewOf } from "../../common/frame.ts";
-import { readWhole } from "../disk/files.ts";
+import { withFile } from "../disk/file-system.ts";
+import { readAt } from "../disk/files.ts";
 import {
   decodeIndexHeader,
   INDEX_ENTRY_BYTES,
@@ -23,7 +24,9 @@ export async function forgetCommit(
   from: LogIndex,
 ): Promise<void> {
   const path = files.indexPath(stem);
-  const bytes = await readWhole(files.fileSystem, path);
+  const bytes = await withFile(files.fileSystem, path, "read", async (file) =>
+    readAt(file, 0, await file.size()),
+  );
   const start = decodeIndexHeader(bytes);
   if (typeof start === "string") return;
 

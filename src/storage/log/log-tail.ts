@@ -18,7 +18,7 @@ import {
 } from "../../common/frame.ts";
 import { FAULT_WORDS } from "../disk/corruption.ts";
 import type { LogEnd, LogStart, LogTail, RollSettings, StampInput } from "../types.ts";
-import type { SegmentStart } from "./index-entry.ts";
+import { INDEX_ENTRY_BYTES, INDEX_HEADER_BYTES, type SegmentStart } from "./index-entry.ts";
 
 /** The start of a log that has never had an entry. */
 export function logOrigin(chainSeed: number): LogStart {
@@ -67,14 +67,14 @@ export const MIN_BYTES_WITHOUT_RECORDS = 4096;
 export const MAX_NON_DATA_BYTES = 4 << 20;
 
 /**
- * Whether an entry of `frameBytes` bytes, stamped at `timestamp`, starts a new segment. Only the
+ * Whether an entry of `frameBytes` bytes that would get this stamp starts a new segment. Only the
  * leader decides this. Followers obey the frame's `segmentFirstIndex`.
  */
 function startsSegment(
   tail: LogTail,
   settings: RollSettings,
   frameBytes: number,
-  timestamp: number,
+  { index, segmentFirstIndex, timestamp }: FrameStamp,
   recordCount: number,
 ): boolean {
   if (tail.segmentBytes === 0 || tail.rollRequested) return true;
@@ -87,7 +87,11 @@ function startsSegment(
   // The first batch always fits, and so does an entry without records.
   const hasTooMany =
     tail.segmentRecords > 0 && recordCount > 0 && records > (settings.segmentRecords ?? Infinity);
-  const isFull = hasTooMany || tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES;
+  const indexBytes = INDEX_HEADER_BYTES + (index - segmentFirstIndex + 1) * INDEX_ENTRY_BYTES;
+  const isFull =
+    hasTooMany ||
+    indexBytes > (settings.indexBytes ?? Infinity) ||
+    tail.segmentNonDataBytes >= MAX_NON_DATA_BYTES;
   if (isFull && bytes > (settings.minBytes ?? 0)) return true;
 
   if (settings.segmentMs === undefined) return false;
@@ -143,7 +147,7 @@ export function stampBlock(
     const startsPeriod = isTimePeriod(type, payload);
     if (startsPeriod) stamp.timestamp = nowWallMs;
     const isDue = startsPeriod || (at === 0 && passesTermMark(tail, settings, term));
-    if (isDue || startsSegment(end, settings, length, stamp.timestamp, recordCount)) {
+    if (isDue || startsSegment(end, settings, length, stamp, recordCount)) {
       stamp.segmentFirstIndex = stamp.index;
       end.segmentBytes = 0;
       end.segmentRecords = 0;

@@ -176,6 +176,11 @@ export function isCompactedPath(path: string): boolean {
   return isCompactedName(nameOf(path));
 }
 
+/** Returns whether `path` is named like the index of a segment. */
+export function isIndexPath(path: string): boolean {
+  return path.endsWith(".index") && parseSegmentFileName(nameOf(path)) !== undefined;
+}
+
 /** Returns whether `path` is named like a checkpoint, a manifest or a compacted file. */
 export function isSnapshotPath(path: string): boolean {
   const name = nameOf(path);

@@ -1,3 +1,4 @@
+import { mapFiles } from "../disk/file-groups.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { unlessDeleted } from "../disk/files.ts";
 import { join } from "../disk/layout.ts";
@@ -110,23 +111,33 @@ export class LogCheck {
 
   async *#checkSegments(segments: readonly SegmentSummary[]): AsyncIterable<VerifyFinding> {
     const lastSealed = segments.findLastIndex(isSealed);
+    const check = (summary: SegmentSummary, at: number, expectedStart?: SegmentStart) => {
+      const [previous, next] = [segments[at - 1], segments[at + 1]];
+      return this.#checkSegment(summary, {
+        expectedStart,
+        nextFirstIndex: next && startOf(next)?.firstIndex,
+        laterSealed: at < lastSealed,
+        previousIsSealed: previous !== undefined && isSealed(previous),
+      });
+    };
+
+    // A sealed segment states where it begins, so its check need not wait for the one before.
+    const ofSealed = mapFiles(
+      segments,
+      ({ logBytes = 0 }) => logBytes,
+      async (summary, at) => (isSealed(summary) ? check(summary, at) : undefined),
+    );
+
     let expectedStart = this.#startOfFirst(segments[0]);
-    for (const [at, summary] of segments.entries()) {
+    for await (const [summary, sealedReport, at] of ofSealed) {
       const isHalf = summary.logBytes === undefined || summary.header === "absent";
       if (isHalf && (await this.#prefixWasDeleted())) {
         expectedStart = undefined;
         continue;
       }
 
-      const [previous, next] = [segments[at - 1], segments[at + 1]];
-      yield* this.#checkNames(summary, previous, expectedStart);
-      const report = await this.#checkSegment(summary, {
-        expectedStart,
-        nextFirstIndex: next && startOf(next)?.firstIndex,
-        laterSealed: at < lastSealed,
-        previousIsSealed: previous !== undefined && isSealed(previous),
-      });
-
+      yield* this.#checkNames(summary, segments[at - 1], expectedStart);
+      const report = isSealed(summary) ? sealedReport : await check(summary, at, expectedStart);
       if (report !== undefined) this.#count(summary, report);
       yield* report?.findings ?? [];
       if (summary.headFault !== undefined) yield corruptHead(summary.logPath, summary.headFault);

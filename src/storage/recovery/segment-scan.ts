@@ -2,6 +2,7 @@ import type { LogIndex, Offset, Term } from "../../common/brand.ts";
 import type { HeadFault } from "../compression/compressed-file.ts";
 import { headFaultOf, storedBytesOf } from "../compression/inflating-file-system.ts";
 import { corruptionAt } from "../disk/corruption.ts";
+import { mapFiles } from "../disk/file-groups.ts";
 import { type File, type FileSystem, withFile } from "../disk/file-system.ts";
 import { readAt, unlessDeleted } from "../disk/files.ts";
 import { join } from "../disk/layout.ts";
@@ -162,7 +163,8 @@ export async function summarizeLog(
 
   const ordered = [...stems.values()].sort(compareSegmentNames);
   const segments: SegmentSummary[] = [];
-  for (const name of ordered) segments.push(await summarizeSegment(fileSystem, directory, name));
+  const summarize = (name: SegmentFileName) => summarizeSegment(fileSystem, directory, name);
+  for await (const [, summary] of mapFiles(ordered, () => 0, summarize)) segments.push(summary);
   return { segments, foreign };
 }
 

@@ -2,6 +2,7 @@ import { FatalError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { codeOf, type FileSystem } from "../disk/file-system.ts";
 import { IDENTITY_FORMAT, misplacedLog } from "../disk/identity.ts";
+import { parseIncomingName } from "../disk/incoming-names.ts";
 import { join, LOGS_DIRECTORY, namedLogPath } from "../disk/layout.ts";
 import { type ListedState, LOG_LIST_FORMAT, type LogList } from "../disk/log-list.ts";
 import { inspectPair, type RecordPair, winnerOf } from "../disk/paired-record.ts";
@@ -59,7 +60,7 @@ export async function storedLogs(fileSystem: FileSystem, path: string): Promise<
   const all: StoredLog[] = [];
   const ready: StoredLog[] = [];
   const findings: VerifyFinding[] = [];
-  for (const id of new Set([...logs.keys(), ...present])) {
+  for (const id of new Set([...logs.keys(), ...present.filter((one) => !parseIncomingName(one))])) {
     const directory = namedLogPath(path, id);
     const identity = await storedIdentity(fileSystem, directory);
     // If the list is lost, a node uses each directory whose identity matches its name.

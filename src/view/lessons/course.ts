@@ -116,6 +116,19 @@ export class LessonRun {
     return this.#beginOf(this.stepsDone).timeMs;
   }
 
+  /** The time at which the lesson began, and that of each finished step. */
+  get progressMs(): readonly number[] {
+    return [this.#startMs, ...this.#doneMs];
+  }
+
+  /** Continues a run on real nodes, whose scene may no longer reach back to its first steps. */
+  static resume(lesson: Lesson, history: SceneHistory, progressMs: readonly number[]): LessonRun {
+    const run = new LessonRun(lesson, history, progressMs[0]);
+    run.#doneMs = progressMs.slice(1);
+    run.#judgedMs = run.stepBeganMs;
+    return run;
+  }
+
   /** Judges the new part of the history, up to `untilMs`. Returns whether another step is done. */
   judge(untilMs: number): boolean {
     let isAnyDone = false;

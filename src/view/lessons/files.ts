@@ -1,7 +1,7 @@
 import type { LookupRecord } from "../../common/scene/scene.ts";
 import { EPOCH_MS } from "../../sim/virtual-time.ts";
 import type { NodeView } from "../history.ts";
-import type { Moment } from "../moment.ts";
+import { Moment } from "../moment.ts";
 import type { Lesson, LessonAction } from "./lesson.ts";
 import { on, servedFollower, startAgain } from "./solutions.ts";
 
@@ -98,6 +98,25 @@ function hasUsed(begin: Moment, now: Moment, operation: string, ending: string):
     );
 }
 
+/** Returns the nodes with a torn write after `begin`, each with whether it led at that time. */
+function tornNodes(now: Moment, begin: Moment): readonly { node: string; hasLed: boolean }[] {
+  return now.eventsSince(begin, "world.write torn").map(({ node = "", timeMs }) => ({
+    node,
+    hasLed: new Moment(now.history, timeMs).ledBefore(node),
+  }));
+}
+
+function tornLeader(now: Moment, begin: Moment): string | undefined {
+  const torn = tornNodes(now, begin).find(
+    ({ node, hasLed }) => hasLed && now.stopped.includes(node),
+  );
+  return (
+    torn &&
+    `${torn.node} was the leader. It has lost power before it could commit the batch, so ` +
+      "the next leader may have no copy to send. The step needs a follower."
+  );
+}
+
 export const RECOVERY: Lesson = {
   id: "recovery",
   number: 16,
@@ -138,10 +157,13 @@ export const RECOVERY: Lesson = {
     "After a crash, the node gets them from there.",
   steps: [
     {
-      text: "Tear a write: a client appends a large batch, and one node loses power half way.",
-      hint: "Open Recovery, above the nodes, and click Tear a write.",
+      text:
+        "Tear the write of a follower: a client appends a large batch, and that node loses " +
+        "power half way.",
+      hint: "Open Recovery, above the nodes. Choose a follower there, and click Tear a write.",
       solution: (now) => on("tear-write", servedFollower(now)),
-      watch: (begin) => (now) => now.happened("world.write torn", begin),
+      wrongTurn: tornLeader,
+      watch: (begin) => (now) => tornNodes(now, begin).some(({ hasLed }) => !hasLed),
     },
     {
       text: "Start the node. It cuts the torn bytes off, and gets the entry from the leader.",

@@ -178,6 +178,11 @@ interface ButtonsProps {
 }
 
 function Buttons({ viewer, node, actions }: ButtonsProps) {
+  // Running nodes have no way back: a button in a picture of the past acts on the present.
+  const isPast = viewer.head?.isLive === true && !viewer.isPlaying;
+  const present = isPast ? actionsFor(new Moment(viewer.history, Infinity), node) : undefined;
+  const isOver = (verb: SandboxVerb) => present?.every((one) => one.verb !== verb) === true;
+
   return (
     <>
       {actions
@@ -187,7 +192,8 @@ function Buttons({ viewer, node, actions }: ButtonsProps) {
             type="button"
             key={verb}
             class={verb === "start" || verb === "resume" ? "primary" : ""}
-            title={title}
+            title={isOver(verb) ? `This is the past. Back to now shows ${node} as it is.` : title}
+            disabled={isOver(verb)}
             aria-label={`${label}: ${node}`}
             onClick={() => viewer.act({ verb, node })}
           >

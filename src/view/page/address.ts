@@ -1,11 +1,13 @@
 import { DEFAULT_RUN, parseSkip, type RunOptions, skipText } from "../../sim/options.ts";
 import {
+  messageName,
   SANDBOX_VERBS,
   type SandboxAction,
   type Scenario,
   VARIANTS,
 } from "../../sim/sandbox/scenario.ts";
-import { type Tool, TOOLS } from "./selection.ts";
+import type { SceneHistory } from "../history.ts";
+import { type Selection, type Tool, TOOLS } from "./selection.ts";
 
 /**
  * Raise this in a release in which the same clicks give another run or another verdict, as after
@@ -14,7 +16,7 @@ import { type Tool, TOOLS } from "./selection.ts";
 export const LESSON_EDITION = 5;
 
 /** What a link to a replay or a recording draws attention to. */
-interface Focus {
+export interface Focus {
   /**
    * The text of the banner. Without it, a replay shows the first violation that the checkers find.
    */
@@ -23,6 +25,48 @@ interface Focus {
   readonly entry?: { readonly node: string; readonly index?: number | undefined } | undefined;
   /** The panel that is open for the node of `entry`, in place of its details. */
   readonly panel?: Tool | undefined;
+  /** The offset at which the panel's table begins. */
+  readonly from?: number | undefined;
+  /** The file of the selected segment of that node. */
+  readonly segment?: string | undefined;
+  /** The name of the selected message to that node. */
+  readonly message?: string | undefined;
+}
+
+/** Returns the fields of an address that name a selection. */
+export function focusOn(selected: Selection | undefined): Required<Omit<Focus, "rule">> {
+  const message = selected?.kind === "message" ? selected.message : undefined;
+  const node = selected?.kind === "message" ? selected.message.to : selected?.node;
+  const index = selected?.kind === "entry" ? selected.index : undefined;
+  return {
+    entry: node === undefined ? undefined : { node, index },
+    panel: TOOLS.find((tool) => tool === selected?.kind),
+    from: selected !== undefined && "from" in selected ? selected.from : undefined,
+    segment: selected?.kind === "segment" ? selected.segment.file : undefined,
+    message: message && messageName(message),
+  };
+}
+
+/** Returns what an address selects, or undefined while the scene lacks its segment or message. */
+export function selectionIn(
+  { entry, panel, from, segment: file, message: name }: Focus,
+  history: SceneHistory,
+  atMs: number,
+): Selection | undefined {
+  if (entry === undefined) return undefined;
+  const { node, index } = entry;
+
+  if (file !== undefined) {
+    const segment = history.at(node, atMs)?.segments?.find((one) => one.file === file);
+    return segment && { kind: "segment", node, segment };
+  }
+  if (name !== undefined) {
+    const sent = history.messagesBetween(0, Infinity);
+    const message = sent.findLast((one) => one.to === node && messageName(one) === name);
+    return message && { kind: "message", message };
+  }
+  if (panel !== undefined) return { kind: panel, node, from };
+  return index === undefined ? { kind: "node", node } : { kind: "entry", node, index };
 }
 
 /** The views that take the whole width of the page, in place of the picture of the nodes. */
@@ -72,6 +116,9 @@ export function parseAddress(hash: string): Shown {
     rule: fields.get("rule") ?? undefined,
     entry,
     panel: TOOLS.find((known) => known === fields.get("panel")),
+    from: number("from"),
+    segment: fields.get("segment") ?? undefined,
+    message: fields.get("message") ?? undefined,
   };
 
   if (fields.has("live")) {
@@ -146,7 +193,9 @@ export function addressOf(shown: Shown, atMs: number | undefined): string {
   if (entry !== undefined) {
     fields.push(`entry=${entry.node}${entry.index === undefined ? "" : `.${entry.index}`}`);
   }
-  if (shown.panel !== undefined) fields.push(`panel=${shown.panel}`);
+  for (const name of ["panel", "from", "segment", "message"] as const) {
+    if (shown[name] !== undefined) fields.push(`${name}=${shown[name]}`);
+  }
   if (rule !== undefined) fields.push(`rule=${encodeURIComponent(rule)}`);
   if (atMs !== undefined) fields.push(`at=${Math.ceil(atMs)}`);
 

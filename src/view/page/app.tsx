@@ -1,6 +1,7 @@
+import { clickedAppendsText } from "../append-outcomes.ts";
 import { Moment } from "../moment.ts";
 import { snapshotText, transfersAt, transferText } from "../snapshots.ts";
-import { headlineOf, type StoryItem, wordsOf } from "../story.ts";
+import { endOf, headlineOf, type StoryItem, wordsOf } from "../story.ts";
 import { NodeActions } from "./actions.tsx";
 import { CopyButton } from "./copy-button.tsx";
 import { Details } from "./details.tsx";
@@ -148,6 +149,7 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
   const { head, history, nowMs } = viewer;
   if (head?.isForeign === true) return null;
 
+  const clickMs = viewer.acted("append")?.atMs;
   const action = (verb: "append" | "add" | "reconnect", label: string, title: string) =>
     viewer.can(verb) &&
     viewer.offers(verb) && (
@@ -163,7 +165,9 @@ function Toolbar({ viewer }: { readonly viewer: Viewer }) {
       {action("add", "Add a node", "A new node gets the log, and then a vote")}
       {history.cutLinksAt(nowMs).size > 0 &&
         action("reconnect", "Reconnect all", "All links work again (M)")}
-      <span class="gap" />
+      <span role="status" class="gap failure">
+        {clickMs !== undefined && clickedAppendsText(history, clickMs, nowMs)}
+      </span>
       <PanelMenu viewer={viewer} />
       {viewer.lesson !== undefined && <LessonButtons viewer={viewer} />}
     </nav>
@@ -196,7 +200,7 @@ function Header({ viewer, state }: { readonly viewer: Viewer; readonly state: Pa
           <CopyButton
             label="Copy link"
             title="The link shows exactly this moment"
-            text={() => viewer.linkTo(viewer.nowMs)}
+            text={() => viewer.link()}
           />
         )}
         <button
@@ -261,15 +265,22 @@ function StoryLine({ viewer, item }: { readonly viewer: Viewer; readonly item: S
   // runs may be only milliseconds apart.
   const digits = viewer.head?.isForeign === true ? 3 : viewer.head?.originMs === undefined ? 2 : 0;
 
+  // An item about several nodes may begin earlier than it ends.
+  const endMs = endOf(item, viewer.nowMs);
+  const [begin, end] = [timeMs, endMs].map((atMs) => clockText(viewer, atMs, digits));
+
   const show = (): void => {
-    viewer.seek(timeMs + 0.01);
+    viewer.seek(endMs + 0.01);
     if (message !== undefined) viewer.select({ kind: "message", message });
   };
 
   return (
     <li class={tone}>
       <button type="button" onClick={show}>
-        <time>{clockText(viewer, timeMs, digits)}</time>
+        <time>
+          {begin}
+          {end !== begin && <small>to {end}</small>}
+        </time>
         <span>
           {colour !== undefined && <i style={{ background: colour }} />}
           {names !== "" && <b>{names}</b>}{" "}
@@ -297,7 +308,12 @@ function Controls({ viewer }: { readonly viewer: Viewer }) {
   const isLive = head?.isLive ?? false;
   return (
     <div class="controls">
-      <button type="button" title="Previous event (left arrow)" onClick={() => viewer.step(-1)}>
+      <button
+        type="button"
+        data-steps
+        title="Previous event (left arrow)"
+        onClick={() => viewer.step(-1)}
+      >
         <Icon name="previous" />
         <span class="hidden">Previous event</span>
       </button>
@@ -310,7 +326,12 @@ function Controls({ viewer }: { readonly viewer: Viewer }) {
         <Icon name={isPlaying ? "pause" : "play"} />
         <span class="hidden">{isPlaying ? "Pause" : "Play"}</span>
       </button>
-      <button type="button" title="Next event (right arrow)" onClick={() => viewer.step(1)}>
+      <button
+        type="button"
+        data-steps
+        title="Next event (right arrow)"
+        onClick={() => viewer.step(1)}
+      >
         <Icon name="next" />
         <span class="hidden">Next event</span>
       </button>

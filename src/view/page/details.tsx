@@ -207,10 +207,20 @@ function EntryDetails({ viewer, node, index, view }: EntryProps) {
   return (
     <Panel viewer={viewer} title={`Entry ${index} on ${node}`} source="src/raft/commit.ts">
       <nav>
-        <button type="button" disabled={index <= firstIndex} onClick={() => go(index - 1)}>
+        <button
+          type="button"
+          data-steps
+          disabled={index <= firstIndex}
+          onClick={() => go(index - 1)}
+        >
           Entry {index - 1}
         </button>
-        <button type="button" disabled={index >= lastIndex} onClick={() => go(index + 1)}>
+        <button
+          type="button"
+          data-steps
+          disabled={index >= lastIndex}
+          onClick={() => go(index + 1)}
+        >
           Entry {index + 1}
         </button>
         {recordCount > 0 && (

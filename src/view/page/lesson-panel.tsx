@@ -342,7 +342,7 @@ function Result({ viewer, run }: Props) {
           <CopyButton
             label="Copy hand-in link"
             title="The link shows this run, and is judged again"
-            text={() => viewer.linkTo(viewer.knownUntilMs)}
+            text={() => viewer.handInLink()}
           />
         )}
       </nav>

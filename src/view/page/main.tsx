@@ -3,6 +3,7 @@ import type { SandboxVerb } from "../../sim/sandbox/scenario.ts";
 import type { StoryItem } from "../story.ts";
 import { App, clockText, type PageState, showHelp } from "./app.tsx";
 import { messageOf } from "./answers.ts";
+import { DoubleClicks } from "./double-clicks.ts";
 import { isDown } from "./layout.ts";
 import { readTheme, type Theme, zoomOfPage } from "./pen.ts";
 import type { Spot } from "./selection.ts";
@@ -149,6 +150,29 @@ lanes.addEventListener("pointerleave", () => {
 });
 lanes.addEventListener("click", (event) => viewer.select(spotUnder(event)?.selection));
 
+/** A button that only steps through pages or events has `data-steps`, and takes every click. */
+function isForOneClick(target: EventTarget | null): boolean {
+  return target instanceof Element && target.closest("button:not([data-steps])") !== null;
+}
+
+function drop(event: Event): void {
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+const doubleClicks = new DoubleClicks();
+addEventListener(
+  "click",
+  (event) => doubleClicks.isRepeat(event) && isForOneClick(event.target) && drop(event),
+  { capture: true },
+);
+// An Enter key that is held down would press a button many times a second.
+addEventListener(
+  "keydown",
+  (event) => event.repeat && event.key === "Enter" && isForOneClick(event.target) && drop(event),
+  { capture: true },
+);
+
 /** Acts on the selected node. If the node is in the state `useOther`, it does `other` instead. */
 function actOnChosen(verb: SandboxVerb, other?: SandboxVerb, useOther?: "down" | "paused"): void {
   const { selected } = viewer;
@@ -201,8 +225,9 @@ addEventListener("keydown", (event) => {
   const node = stage.lanes[Number(event.key) - 1]?.node;
   const run = KEYS[event.key.toLowerCase()];
   if (node !== undefined) viewer.select({ kind: "node", node });
-  else if (run !== undefined) run(shiftKey);
-  else return;
+  else if (run === undefined) return;
+  // Only the arrows repeat. K would kill and start a node for as long as it is held down.
+  else if (!event.repeat || event.key.startsWith("Arrow")) run(shiftKey);
   event.preventDefault();
 });
 

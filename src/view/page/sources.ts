@@ -38,6 +38,8 @@ export interface Listener {
   changed(): void;
   /** The head of the scene arrived: the page may begin to play. */
   opened(head: SceneHead): void;
+  /** Called with the server's list of logs. */
+  listed(logs: readonly LogSummary[]): void;
   /** Called with one line for the user that says what failed and what to do. */
   failed(message: string): void;
   /** Called when the server has not answered for a while, and when it has answered. */
@@ -244,7 +246,7 @@ export class ServedSource implements Source {
     while (!this.#closing.signal.aborted) {
       try {
         this.logs = await this.#query("logs");
-        this.#listener.changed();
+        if (!this.#closing.signal.aborted) this.#listener.listed(this.logs);
       } catch {
         // The request for the scene reports the same failure.
       }
@@ -261,8 +263,8 @@ export class ServedSource implements Source {
       clearTimeout(silence);
       this.#listener.waiting(false);
     });
-    // The last picture of a deleted log would show nodes that do not answer.
-    if (response.status === 404) this.#history.clear();
+    // The last picture of a deleted or forbidden log would show nodes that do not answer.
+    if (response.status === 403 || response.status === 404) this.#history.clear();
     if (!response.ok || response.body === null) throw new Error(await reasonOf(response));
     await this.#read(response.body);
     return response.headers.get(CURSOR_HEADER);

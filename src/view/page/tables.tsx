@@ -2,8 +2,10 @@ import { sizeText, timeText } from "../../common/text/event-text.ts";
 import type { GroupPicture, RecordPicture, SegmentPicture } from "../../common/scene/scene.ts";
 import { GROUP } from "../../sim/sandbox/scenario.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../answers/group-position.ts";
+import { stalledText } from "../../answers/stalls.ts";
 import { PAGE_ROWS } from "../../answers/record-pages.ts";
 import { indexRangeText, offsetRangeText, offsetText, shortNames } from "../numbers.ts";
+import { offsetIn, placeMistake } from "../record-place.ts";
 import { visible } from "../value-formats.ts";
 import { FieldForm, Pending, type ToolProps, UnderWay } from "./panel.tsx";
 import type { Viewer } from "./viewer.ts";
@@ -17,8 +19,9 @@ interface PagerProps {
 
 function Pager({ viewer, pages, go }: PagerProps) {
   const goTo = (text: string): void => {
-    if (/^\d{1,15}$/.test(text)) go(Number(text));
-    else viewer.fail(`"${text}" is not an offset: give a whole number`);
+    const offset = offsetIn(text);
+    if (offset === undefined) viewer.fail(placeMistake(text, "offset"));
+    else go(offset);
   };
   return (
     <>
@@ -27,6 +30,7 @@ function Pager({ viewer, pages, go }: PagerProps) {
           <button
             type="button"
             key={label}
+            data-steps
             disabled={offset === undefined}
             onClick={() => go(offset ?? 0)}
           >
@@ -110,7 +114,9 @@ export function RecordRows({ viewer, node, from, to, records }: RowsProps) {
           {hole(endOf(at - 1), offset)}
           <tr class={supersededBy === undefined ? "" : "superseded"}>
             <td>{finder(offsetText(offset), String(offset))}</td>
-            <td>{finder(timeText(timestamp).slice(11, -1), `@${timestamp}`)}</td>
+            <td title={timeText(timestamp)}>
+              {finder(timeText(timestamp).slice(11, -1), `@${timestamp}`)}
+            </td>
             {hasKeys && (
               <td class="key" title={key && visible(key)}>
                 {key && visible(key)}
@@ -220,6 +226,10 @@ function hasMembers(groups: readonly GroupPicture[]): boolean {
   return groups.some(({ members }) => members !== undefined);
 }
 
+function hasStalls(groups: readonly GroupPicture[]): boolean {
+  return groups.some(({ stalledMs }) => stalledMs !== undefined);
+}
+
 export function Groups({ viewer, node }: ToolProps) {
   const answer = viewer.table({ table: "groups", node });
   const { readers = [], highWatermark = 0 } = viewer.history.at(node, viewer.nowMs) ?? {};
@@ -238,6 +248,7 @@ export function Groups({ viewer, node }: ToolProps) {
           <th>reads next</th>
           <th>lag</th>
           {hasMembers(rows) && <th>lag age</th>}
+          {hasStalls(rows) && <th>stalled</th>}
           {hasMembers(rows) && <th>members</th>}
         </tr>
       </thead>
@@ -249,6 +260,7 @@ export function Groups({ viewer, node }: ToolProps) {
             <td>{offsetText(row.nextOffset)}</td>
             <td>{lagText(row)}</td>
             {hasMembers(rows) && <td>{lagAgeText(row)}</td>}
+            {hasStalls(rows) && <td>{stalledText(row)}</td>}
             {hasMembers(rows) && <td>{membersText(row)}</td>}
           </tr>
         ))}

@@ -3,8 +3,8 @@ import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/text/even
 import type { EventRecord, LookupRecord } from "../../common/scene/scene.ts";
 import type { Variant } from "../../sim/sandbox/scenario.ts";
 import { EPOCH_MS } from "../../sim/virtual-time.ts";
-import { readFromIn } from "../../wire/read-from.ts";
 import { Moment } from "../moment.ts";
+import { offsetIn, placeMistake, timeIn } from "../record-place.ts";
 import { recoveryLines } from "../recovery-lines.ts";
 import { DiskActions } from "./actions.tsx";
 import { Compactions } from "./drawings/compaction-drawing.tsx";
@@ -86,14 +86,15 @@ function Find({ viewer, node }: ToolProps) {
   const suggestedMs = lookup?.found?.timestamp ?? head?.originMs ?? EPOCH_MS;
 
   const findOffset = (text: string): void => {
-    if (/^\d{1,15}$/.test(text)) viewer.find(node, text);
-    else viewer.fail(`"${text}" is not an offset: give a whole number`);
+    const offset = offsetIn(text);
+    if (offset === undefined) viewer.fail(placeMistake(text, "offset"));
+    else viewer.find(node, String(offset));
   };
 
   const findTime = (text: string): void => {
-    const from = readFromIn(`@${text}`);
-    if (typeof from === "object" && "timestamp" in from) viewer.find(node, `@${from.timestamp}`);
-    else viewer.fail(`"${text}" is not a time: write it as ${timeText(suggestedMs)}`);
+    const time = timeIn(text);
+    if (time === undefined) viewer.fail(placeMistake(text, "time"));
+    else viewer.find(node, `@${time}`);
   };
 
   return (

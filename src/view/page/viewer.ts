@@ -1,5 +1,7 @@
 import type { FileLayout } from "../../common/scene/file-layout.ts";
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type {
+  LogSummary,
   Query,
   SceneHead,
   StructurePicture,
@@ -17,8 +19,11 @@ import type { BrokenRule, Request } from "../sandbox/messages.ts";
 import { type StoryItem, storyOf } from "../story.ts";
 import {
   addressOf,
+  type Focus,
+  focusOn,
   LESSON_EDITION,
   parseAddress,
+  selectionIn,
   type Shown,
   type WideViewName,
 } from "./address.ts";
@@ -66,6 +71,14 @@ export interface SnapshotNote {
   readonly offersDemoLog?: boolean;
 }
 
+/** What a reload needs beside the address. The browser keeps it, and no link has it. */
+interface Kept {
+  readonly answer?: number | undefined;
+  readonly showsAnswer?: boolean | undefined;
+  /** How far a lesson on running nodes has come. A sandbox repeats its run. */
+  readonly progressMs?: readonly number[] | undefined;
+}
+
 /** The state of the page, and the user's operations on it. */
 export class Viewer {
   readonly history = new SceneHistory();
@@ -79,6 +92,8 @@ export class Viewer {
   #seenMs = 0;
   speed: Speed = "auto";
   selected: Selection | undefined;
+  /** What the address selects, until the scene has it. */
+  #awaited: Focus | undefined;
   /** One line about what failed. */
   failure: string | undefined;
   /** The verdict on a replay: the rule that was broken, or that all rules were kept. */
@@ -95,8 +110,8 @@ export class Viewer {
   hasBegun = false;
   /** True if the learner has asked for the controls that the lesson does not need. */
   showsAllControls = false;
-  /** True once the learner has asked for the answer to the lesson's question. */
-  #wantsAnswer = false;
+  /** Whether the learner has asked for the lesson's answer. A link does not say. */
+  #wantsAnswer: boolean | undefined;
   /** The user's last action. */
   #acted: SandboxAction | undefined;
   /** The step for which "Do it for me" goes on appending. Any other action ends that. */
@@ -162,7 +177,8 @@ export class Viewer {
 
     const before = this.shown;
     try {
-      this.shown = parseAddress(location.hash);
+      const parsed = parseAddress(location.hash);
+      this.shown = { ...parsed, answer: parsed.answer ?? kept().answer };
     } catch (thrown) {
       return this.fail(`This address cannot be shown: ${messageOf(thrown)}`);
     }
@@ -172,24 +188,33 @@ export class Viewer {
     this.#forget();
     if (shown.source !== before.source) this.zoom.reset();
 
-    const { rule, entry, panel } = shown;
+    const { rule, entry } = shown;
     this.banner = rule === undefined ? undefined : { text: rule, isBroken: true };
     this.nowMs = shown.atMs ?? (shown.source === "sandbox" ? SANDBOX_START_MS : 0);
     this.#seenMs = this.nowMs;
-    if (entry !== undefined) {
-      this.select(panel ? { kind: panel, node: entry.node } : selectionOf(entry.node, entry.index));
-    }
+    this.#awaited = entry && shown;
+    this.#selectAwaited();
     this.isPlaying = shown.atMs === undefined && !prefersStill();
 
     if (shown.source === "sandbox" || shown.source === "run") {
       this.source = new SimulatedSource(shown, this.nowMs, this.history, this.#listener());
       this.head = this.source.head;
     } else {
-      const kept = sessionStorage.getItem(TOKEN_KEY) ?? "";
-      this.source = new ServedSource(kept, shown, this.history, this.#listener());
+      const stored = sessionStorage.getItem(TOKEN_KEY) ?? "";
+      this.source = new ServedSource(stored, shown, this.history, this.#listener());
     }
 
     this.#openLesson(shown.lesson !== before.lesson);
+  }
+
+  #selectAwaited(): void {
+    if (this.#awaited === undefined) return;
+    const isReady = this.#awaited.segment === undefined || this.history.endMs >= this.nowMs;
+    const selected = isReady ? selectionIn(this.#awaited, this.history, this.nowMs) : undefined;
+    if (selected === undefined) return;
+    this.selected = selected;
+    this.#awaited = undefined;
+    this.isDirty = true;
   }
 
   #forget(): void {
@@ -202,7 +227,7 @@ export class Viewer {
     this.banner = undefined;
     this.snapshotNote = undefined;
     this.lesson = undefined;
-    this.#wantsAnswer = false;
+    this.#wantsAnswer = undefined;
     this.#acted = undefined;
     this.#appendingStep = undefined;
     this.#liveOffsetMs = undefined;
@@ -210,8 +235,8 @@ export class Viewer {
   }
 
   /** Goes to another address. The browser's Back button returns. */
-  go(address: string): void {
-    history.pushState(null, "", address);
+  go(address: string, state?: Kept): void {
+    history.pushState(state, "", address);
     this.open();
   }
 
@@ -219,8 +244,7 @@ export class Viewer {
   showView(view: WideViewName | undefined): void {
     if (view === this.shown.view) return;
     this.shown = { ...this.shown, view };
-    const atMs = this.shown.source === "live" ? undefined : this.nowMs;
-    history.pushState(null, "", addressOf(this.shown, atMs));
+    history.pushState(this.#kept, "", this.#addressAt(this.nowMs));
     this.isDirty = true;
   }
 
@@ -240,9 +264,12 @@ export class Viewer {
     if (lesson === undefined || this.#LessonRun === undefined) return;
 
     // On running nodes nothing counts before the learner has answered.
-    if (!this.isSandbox) this.shown = { ...this.shown, answer: undefined };
+    const { progressMs, showsAnswer } = kept();
+    this.#wantsAnswer = showsAnswer;
     const { answer, atMs = 0 } = this.shown;
-    this.hasBegun = this.isSandbox && (answer !== undefined || atMs > lesson.startMs);
+    this.hasBegun = this.isSandbox
+      ? answer !== undefined || atMs > lesson.startMs
+      : progressMs !== undefined;
 
     // The lesson supplies its scenario if the address has none, as `#lesson=kill`, or an old one.
     const isOutdated = this.shown.edition !== LESSON_EDITION && !this.hasBegun;
@@ -252,15 +279,17 @@ export class Viewer {
     }
 
     if (this.isOfOtherEdition) return;
-    const realStartMs = this.isSandbox ? undefined : Infinity;
-    this.lesson = new this.#LessonRun(lesson, this.history, realStartMs, atMs);
+    this.lesson = this.isSandbox
+      ? new this.#LessonRun(lesson, this.history, undefined, atMs)
+      : this.#LessonRun.resume(lesson, this.history, progressMs ?? [Infinity]);
   }
 
-  /** Whether the address is the link of a student who has answered in another edition. */
+  /** Whether the address is the link to a lesson that was begun in another edition. */
   get isOfOtherEdition(): boolean {
     const { lesson, edition, answer } = this.shown;
     const isKnown = this.course?.some(({ id }) => id === lesson) === true;
-    return this.isSandbox && isKnown && answer !== undefined && edition !== LESSON_EDITION;
+    const isOfPage = (answer ?? edition) !== undefined;
+    return this.isSandbox && isKnown && isOfPage && edition !== LESSON_EDITION;
   }
 
   /** Opens a lesson in a sandbox of its own. */
@@ -283,24 +312,25 @@ export class Viewer {
     // The node's name is hard-coded, because the learner may begin the lesson before the simulation
     // has reported any node.
     if (this.isSandbox && kind !== undefined) this.select({ kind, node: "n1" });
-    if (this.isSandbox) history.replaceState(null, "", this.address());
-    else if (this.lesson !== undefined && this.#LessonRun !== undefined) {
+    if (!this.isSandbox && this.lesson !== undefined && this.#LessonRun !== undefined) {
       this.lesson = new this.#LessonRun(this.lesson.lesson, this.history, this.nowMs);
     }
     this.play(!this.isSandbox);
+    this.#keepProgress();
   }
 
   /** Whether the answer replaces the steps. The link to a finished run shows it at once. */
   get showsAnswer(): boolean {
     if (this.lesson?.isFinished !== true) return false;
     return (
-      this.#wantsAnswer || (this.isSandbox && this.lesson.stepBeganMs < (this.shown.atMs ?? 0))
+      this.#wantsAnswer ?? (this.isSandbox && this.lesson.stepBeganMs < (this.shown.atMs ?? 0))
     );
   }
 
   showAnswer(): void {
     this.#wantsAnswer = true;
     this.isDirty = true;
+    this.#keepProgress();
   }
 
   /** What is left to do in the current step of the lesson, at the latest moment that was shown. */
@@ -331,7 +361,8 @@ export class Viewer {
 
   /** Goes back to the beginning of a step, and waits. The browser's Back button returns. */
   goBack({ scenario, atMs }: RewindRun): void {
-    this.go(addressOf({ ...this.shown, source: "sandbox", scenario }, atMs));
+    const shown = { ...this.#shared, source: "sandbox", scenario } as const;
+    this.go(addressOf(shown, atMs), this.#kept);
   }
 
   openFile(text: string): void {
@@ -380,12 +411,14 @@ export class Viewer {
   }
 
   /**
-   * Performs an action. If the page shows the past, the run discards what came after that moment.
+   * Performs an action. If the page shows the past, a sandbox discards what came after that moment,
+   * and the picture of running nodes returns to the present.
    */
   act(action: Omit<SandboxAction, "atMs">): void {
     if (!this.can(action.verb)) return;
     this.failure = undefined;
     this.#appendingStep = undefined;
+    if (this.head?.isLive === true) this.#followLive();
     this.#acted = { ...action, atMs: Math.floor(this.nowMs) + 1 };
     this.source?.act(this.#acted);
     this.play(true);
@@ -408,7 +441,9 @@ export class Viewer {
 
   select(selected: Selection | undefined): void {
     this.selected = selected;
+    this.#awaited = undefined;
     this.isDirty = true;
+    this.#keepProgress();
     // The scene pauses, or the message would be gone before the user has read about it.
     if (selected?.kind === "message" && this.isSandbox) this.play(false);
   }
@@ -450,14 +485,51 @@ export class Viewer {
     return this.#answers.get(kind, request, forked, () => source.ask(request, nowMs) as Promise<T>);
   }
 
-  /** Returns the link to a moment, and puts it into the address bar. */
-  linkTo(atMs: number): string {
-    const url = new URL(addressOf(this.shown, atMs), location.href).href;
-    history.replaceState(null, "", url);
-    return url;
+  /** Returns the link to what the page shows. It lacks the learner's answer. */
+  link(): string {
+    const address = this.#addressAt(this.nowMs);
+    if (this.lesson === undefined) history.replaceState(this.#kept, "", address);
+    return new URL(address, location.href).href;
+  }
+
+  /** Returns the link to the learner's whole run, with the answer. */
+  handInLink(): string {
+    const { answer } = this.shown;
+    return new URL(addressOf({ ...this.#shared, answer }, this.#seenMs), location.href).href;
+  }
+
+  /** What the page shows, as a link has it. */
+  get #shared(): Shown {
+    const focus = this.#awaited === undefined && focusOn(this.selected);
+    return { ...this.shown, ...focus, answer: undefined };
+  }
+
+  #addressAt(atMs: number): string {
+    if (this.shown.source !== "live") return addressOf(this.#shared, atMs);
+    return addressOf({ ...this.shown, answer: undefined }, undefined);
+  }
+
+  get #kept(): Kept {
+    const { lesson, shown, hasBegun } = this;
+    return {
+      answer: shown.answer,
+      showsAnswer: lesson?.isFinished === true ? this.showsAnswer : undefined,
+      progressMs: shown.source === "live" && hasBegun ? lesson?.progressMs : undefined,
+    };
+  }
+
+  /** Lets a reload return to this point of the lesson. A finished run can be handed in. */
+  #keepProgress(): void {
+    const { lesson } = this;
+    if (lesson === undefined || !this.hasBegun) return;
+    // The link of a finished run keeps its answer while the page judges it again.
+    const isHandIn = lesson.isFinished || parseAddress(location.hash).answer !== undefined;
+    const address = this.isSandbox && isHandIn ? this.handInLink() : this.#addressAt(this.#seenMs);
+    history.replaceState(this.#kept, "", address);
   }
 
   play(on = !this.isPlaying): void {
+    if (this.isPlaying && !on) this.#keepProgress();
     this.isPlaying = on;
     if (on) this.zoom.endCloseUp();
     this.isDirty = true;
@@ -503,6 +575,7 @@ export class Viewer {
     this.#seenMs = Math.max(this.#seenMs, this.nowMs);
     if (this.lesson?.judge(this.isSandbox ? this.#seenMs : this.nowMs) === true) this.#stepDone();
     this.#appendAgain();
+    this.#selectAwaited();
     this.source?.reach(this.nowMs);
   }
 
@@ -516,18 +589,9 @@ export class Viewer {
     this.#stepDone();
   }
 
-  /**
-   * Once the last step is done, the address links to the finished run, which a student can hand in.
-   */
   #stepDone(): void {
     this.isDirty = true;
-    if (this.isSandbox && this.lesson?.isFinished === true) {
-      history.replaceState(null, "", addressOf(this.shown, this.#seenMs));
-    }
-  }
-
-  address(): string {
-    return addressOf(this.shown, this.nowMs);
+    this.#keepProgress();
   }
 
   #advanceBy(frameMs: number): void {
@@ -562,6 +626,7 @@ export class Viewer {
         } else if (head.isLive) this.play(true);
         this.isDirty = true;
       },
+      listed: (logs) => this.#listed(logs),
       failed: (message) => this.fail(message),
       waiting: (isWaiting) => {
         if (isWaiting) this.fail(this.failure ?? NO_ANSWER);
@@ -572,6 +637,16 @@ export class Viewer {
     };
   }
 
+  /** The list lacks the default log if the user may not see it. Then the page opens another. */
+  #listed([first]: readonly LogSummary[]): void {
+    const { shown } = this;
+    this.isDirty = true;
+    if (shown.source !== "live" || shown.log !== undefined) return;
+    if (first === undefined || first.name === DEFAULT_LOG_NAME) return;
+    history.replaceState(null, "", addressOf({ ...shown, log: first.name }, undefined));
+    this.open();
+  }
+
   /** Shows the verdict of the checkers, unless the address already gives a banner and a moment. */
   #judged(violation: BrokenRule | undefined): void {
     const text = violation?.text ?? "In this run every checked promise was kept.";
@@ -580,14 +655,14 @@ export class Viewer {
     this.seek(violation.timeMs);
     const { index, node = new Moment(this.history, this.nowMs).leader } = violation;
     if (node === undefined || this.selected !== undefined) return;
-    this.select(selectionOf(node, index));
+    this.select(selectionIn({ entry: { node, index } }, this.history, this.nowMs));
   }
 
   #forked(scenario: Scenario): void {
     if (this.shown.source !== "sandbox") return;
     this.shown = { ...this.shown, scenario };
     this.#seenMs = this.nowMs;
-    history.pushState(null, "", this.address());
+    history.pushState(this.#kept, "", this.#addressAt(this.nowMs));
   }
 }
 
@@ -596,8 +671,8 @@ function addressOfLesson({ id, scenario, startMs }: Lesson): string {
   return addressOf({ source: "sandbox", scenario, atMs: startMs, lesson: id, edition }, startMs);
 }
 
-function selectionOf(node: string, index: number | undefined): Selection {
-  return index === undefined ? { kind: "node", node } : { kind: "entry", node, index };
+function kept(): Kept {
+  return (history.state as Kept | null) ?? {};
 }
 
 export function prefersStill(): boolean {

@@ -4,6 +4,7 @@
  * protobufjs, much faster. For any other message, and for invalid bytes, they return undefined, and
  * protobufjs does the work.
  */
+import { MAX_MESSAGE_ELEMENTS } from "../../common/limits.ts";
 import type {
   AppendAcks,
   AppendStreamRequest,
@@ -85,7 +86,7 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
 export const decodePlainRequest = plainDecoder((reader): AppendStreamRequest | undefined => {
   const appends: StreamedAppend[] = [];
   while (reader.at < reader.end) {
-    if (reader.tag() !== APPENDS) return undefined;
+    if (reader.tag() !== APPENDS || appends.length === MAX_MESSAGE_ELEMENTS) return undefined;
     const length = reader.length();
     const append = readAppend(reader, reader.at + length);
     if (append === undefined) return undefined;
@@ -120,7 +121,7 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
 export function encodePlainResponse(message: AppendStreamResponse): Buffer | undefined {
   const { opened, acks, failures } = message;
   if (opened !== null || acks === null || failures.length > 0) return undefined;
-  if (acks.duplicates.length > 0) return undefined;
+  if (acks.duplicates.length > 0 || message.segmentRecords !== undefined) return undefined;
   if (!isPlain(acks.term)) return undefined;
 
   const columns = [

@@ -1,12 +1,31 @@
 /** These helpers of the hand-written codecs accept only what protobufjs reads in the same way. */
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
-import { ProtoReader } from "./protobuf.ts";
+import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
+import { textSize, writeText } from "./short-text.ts";
 
 export const MAX_UINT32 = 0xffff_ffff;
 
 /** Whether the hand-written codecs can encode the number. protobufjs rounds or wraps the others. */
 export function isPlain(value: number): boolean {
   return Number.isSafeInteger(value) && value >= 0;
+}
+
+export const numberSize = (value: number): number => 1 + varintSize(value);
+export const fieldSize = (length: number): number => numberSize(length) + length;
+
+/** The functions `put…` write a field at `at`, and return the position after it. */
+export function put(bytes: Buffer, at: number, tag: number, value: number): number {
+  bytes[at] = tag;
+  return writeVarint(bytes, at + 1, value);
+}
+
+export function putBytes(bytes: Buffer, at: number, tag: number, value: Uint8Array): number {
+  return writeBytes(bytes, put(bytes, at, tag, value.length), value);
+}
+
+export function putText(bytes: Buffer, at: number, tag: number, text: string): number {
+  const size = textSize(text);
+  return writeText(bytes, put(bytes, at, tag, size), text, size);
 }
 
 /** A longer encoding of a 32-bit number is left to protobufjs, which reads it differently. */

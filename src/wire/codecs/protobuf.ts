@@ -1,5 +1,4 @@
 import { LogError } from "../../common/errors.ts";
-import { keepHiddenClass } from "../../common/hidden-classes.ts";
 
 /** The wire types of protobuf, without groups (3, 4), which are refused. */
 const WIRE_VARINT = 0;
@@ -107,6 +106,15 @@ export class ProtoReader {
     return new BufferView(this.#memory, this.#byteOffset + from, length);
   }
 
+  /** Copies the next `length` bytes to `at`, and returns the position after them. */
+  copyNext(length: number, target: Uint8Array, at: number): number {
+    if (length > SHORT_COPY_BYTES) return writeBytes(target, at, this.viewOfNext(length));
+    const { bytes, at: from } = this;
+    this.#skipBytes(length);
+    for (let i = 0; i < length; i++) target[at + i] = bytes[from + i] as number;
+    return at + length;
+  }
+
   /** Skips a field that this version does not know. */
   skip(tag: number): void {
     switch (tag & 7) {
@@ -144,8 +152,6 @@ export class ProtoReader {
     throw new LogError(this.#code, `not a record batch: ${what} (byte ${this.at})`);
   }
 }
-
-keepHiddenClass(new ProtoReader(new Uint8Array(0), 0, 0, "CORRUPT"));
 
 const TWO_28 = 0x1000_0000;
 

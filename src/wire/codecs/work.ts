@@ -1,8 +1,9 @@
 /**
- * Codecs for the two messages that travel for every job: a request that has only successes, and a
- * response that has only answers and jobs. They write the same bytes as protobufjs, much faster.
- * Where they return undefined, protobufjs does the work.
+ * Codecs for the two messages that travel for every job: a request that has only successes and
+ * failures, and a response that has only answers and jobs. They write the same bytes as protobufjs,
+ * much faster. Where they return undefined, protobufjs does the work.
  */
+import { MAX_MESSAGE_ELEMENTS } from "../../common/limits.ts";
 import type {
   Job,
   JobId,
@@ -11,47 +12,28 @@ import type {
   WorkRequest,
   WorkResponse,
 } from "../messages/log-messages.ts";
-import { zigzag } from "../records/create-time.ts";
-import { isPlain, MAX_UINT32, NO_BYTES, plainDecoder, readCounter, uint32 } from "./fields.ts";
-import { type ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
+import {
+  fieldSize,
+  isPlain,
+  MAX_UINT32,
+  NO_BYTES,
+  numberSize,
+  plainDecoder,
+  put,
+  putBytes,
+  putText,
+  readCounter,
+  uint32,
+} from "./fields.ts";
+import { HEADER, isPlainRecord, putRecord, RECORD, recordSize } from "./log-record.ts";
+import type { ProtoReader } from "./protobuf.ts";
+import { textSize } from "./short-text.ts";
 
 const REQUEST = { outcomes: 0x12, stop: 0x18 } as const;
-const OUTCOME = { id: 0x0a, results: 0x1a } as const;
+const OUTCOME = { id: 0x0a, error: 0x12, results: 0x1a } as const;
 const RESPONSE = { closed: 0x12, jobs: 0x22 } as const;
 const ID = { offset: 0x08, attempt: 0x10, dead: 0x18 } as const;
 const JOB = { id: 0x0a, record: 0x12, lastError: 0x1a } as const;
-const HEADER = { name: 0x0a, value: 0x12 } as const;
-const RECORD = {
-  offset: 0x08,
-  term: 0x10,
-  timestamp: 0x18,
-  key: 0x22,
-  value: 0x2a,
-  headers: 0x32,
-  producerId: 0x38,
-  producerEpoch: 0x40,
-  producerSequence: 0x48,
-  index: 0x50,
-  createTime: 0x58,
-} as const;
-
-const numberSize = (value: number): number => 1 + varintSize(value);
-const fieldSize = (length: number): number => numberSize(length) + length;
-const textSize = (text: string): number => (text === "" ? 0 : Buffer.byteLength(text));
-
-function put(bytes: Buffer, at: number, tag: number, value: number): number {
-  bytes[at] = tag;
-  return writeVarint(bytes, at + 1, value);
-}
-
-function putBytes(bytes: Buffer, at: number, tag: number, value: Uint8Array): number {
-  return writeBytes(bytes, put(bytes, at, tag, value.length), value);
-}
-
-function putText(bytes: Buffer, from: number, tag: number, text: string): number {
-  const at = put(bytes, from, tag, textSize(text));
-  return text === "" ? at : at + bytes.write(text, at);
-}
 
 function isPlainId(id: JobId | null): id is JobId {
   return id !== null && isPlain(id.offset) && isPlain(id.attempt) && id.attempt <= MAX_UINT32;
@@ -81,21 +63,30 @@ function readId(reader: ProtoReader): JobId {
   return { offset, attempt, dead };
 }
 
+function readText(reader: ProtoReader, tag: number): string {
+  const length = expect(reader, tag).length();
+  return length === 0 ? "" : reader.viewOfNext(length).toString();
+}
+
+function outcomeSize(id: JobId, error: string | undefined, results: Uint8Array): number {
+  const errorSize = error === undefined ? 0 : fieldSize(textSize(error));
+  return fieldSize(idSize(id)) + errorSize + fieldSize(results.length);
+}
+
 export function encodePlainOutcomes({ join, outcomes, stop }: WorkRequest): Buffer | undefined {
   if (join !== null) return undefined;
   let size = 2;
   for (const { id, results, error, letterOffset, retryAfterMs, giveUp } of outcomes) {
-    if (!isPlainId(id) || (error ?? letterOffset ?? retryAfterMs ?? giveUp) !== undefined) {
-      return undefined;
-    }
-    size += fieldSize(fieldSize(idSize(id)) + fieldSize(results.length));
+    if (!isPlainId(id) || (letterOffset ?? retryAfterMs ?? giveUp) !== undefined) return undefined;
+    size += fieldSize(outcomeSize(id, error, results));
   }
 
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
-  for (const { id, results } of outcomes) {
-    const length = fieldSize(idSize(id as JobId)) + fieldSize(results.length);
+  for (const { id, error, results } of outcomes) {
+    const length = outcomeSize(id as JobId, error, results);
     at = putId(bytes, put(bytes, at, REQUEST.outcomes, length), OUTCOME.id, id as JobId);
+    if (error !== undefined) at = putText(bytes, at, OUTCOME.error, error);
     at = putBytes(bytes, at, OUTCOME.results, results);
   }
   put(bytes, at, REQUEST.stop, stop ? 1 : 0);
@@ -108,53 +99,22 @@ export const decodePlainOutcomes = plainDecoder((reader): WorkRequest | undefine
   while (reader.at < reader.end) {
     const tag = reader.tag();
     if (tag === REQUEST.stop) stop = uint32(reader) !== 0;
-    else if (tag === REQUEST.outcomes) {
+    else if (tag === REQUEST.outcomes && outcomes.length < MAX_MESSAGE_ELEMENTS) {
       const end = reader.length() + reader.at;
       const id = readId(expect(reader, OUTCOME.id));
+      const hasError = reader.bytes[reader.at] === OUTCOME.error;
+      const error = hasError ? readText(reader, OUTCOME.error) : undefined;
       const length = expect(reader, OUTCOME.results).length();
-      outcomes.push({ id, results: length === 0 ? NO_BYTES : reader.viewOfNext(length) });
+      const results = length === 0 ? NO_BYTES : reader.viewOfNext(length);
+      outcomes.push(error === undefined ? { id, results } : { id, error, results });
       if (reader.at !== end) return undefined;
     } else return undefined;
   }
   return { join: null, outcomes, stop };
 });
 
-const headerSize = ({ name, value }: LogRecord["headers"][number]): number =>
-  fieldSize(textSize(name)) + fieldSize(value.length);
-
-/** The numbers of a record come from a verified frame, so they are plain. */
-function recordSize(record: LogRecord): number {
-  const { key, value, createTime } = record;
-  let size = numberSize(record.offset) + numberSize(record.term) + numberSize(record.timestamp);
-  if (key !== undefined) size += fieldSize(key.length);
-  if (value !== undefined) size += fieldSize(value.length);
-  for (const header of record.headers) size += fieldSize(headerSize(header));
-  size += numberSize(record.producerId) + numberSize(record.producerEpoch);
-  size += numberSize(record.producerSequence) + numberSize(record.index);
-  return createTime === undefined ? size : size + numberSize(zigzag(createTime));
-}
-
-function putRecord(bytes: Buffer, from: number, record: LogRecord): number {
-  const { key, value, createTime } = record;
-  let at = put(bytes, from, RECORD.offset, record.offset);
-  at = put(bytes, at, RECORD.term, record.term);
-  at = put(bytes, at, RECORD.timestamp, record.timestamp);
-  if (key !== undefined) at = putBytes(bytes, at, RECORD.key, key);
-  if (value !== undefined) at = putBytes(bytes, at, RECORD.value, value);
-  for (const header of record.headers) {
-    at = put(bytes, at, RECORD.headers, headerSize(header));
-    at = putText(bytes, at, HEADER.name, header.name);
-    at = putBytes(bytes, at, HEADER.value, header.value);
-  }
-  at = put(bytes, at, RECORD.producerId, record.producerId);
-  at = put(bytes, at, RECORD.producerEpoch, record.producerEpoch);
-  at = put(bytes, at, RECORD.producerSequence, record.producerSequence);
-  at = put(bytes, at, RECORD.index, record.index);
-  return createTime === undefined ? at : put(bytes, at, RECORD.createTime, zigzag(createTime));
-}
-
-const jobSize = (id: JobId, recordBytes: number): number =>
-  fieldSize(idSize(id)) + fieldSize(recordBytes) + fieldSize(0);
+const jobSize = (id: JobId, recordBytes: number, lastError: string): number =>
+  fieldSize(idSize(id)) + fieldSize(recordBytes) + fieldSize(textSize(lastError));
 
 export function encodePlainJobs(message: WorkResponse): Buffer | undefined {
   const { joined, closed, taken, jobs, waitsForSpace } = message;
@@ -165,19 +125,23 @@ export function encodePlainJobs(message: WorkResponse): Buffer | undefined {
     size += fieldSize(idSize(id));
   }
   for (const { id, record, lastError } of jobs) {
-    if (!isPlainId(id) || record === null || lastError !== "") return undefined;
-    if (!isPlain(record.producerSequence)) return undefined;
-    size += fieldSize(jobSize(id, recordSize(record)));
+    if (!isPlainId(id) || record === null) return undefined;
+    if (!isPlainRecord(record)) return undefined;
+    size += fieldSize(jobSize(id, recordSize(record), lastError));
   }
 
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
   for (const id of closed) at = putId(bytes, at, RESPONSE.closed, id);
-  for (const { id, record } of jobs as readonly { id: JobId; record: LogRecord }[]) {
+  for (const { id, record, lastError } of jobs as readonly (Job & {
+    id: JobId;
+    record: LogRecord;
+  })[]) {
     const recordBytes = recordSize(record);
-    at = putId(bytes, put(bytes, at, RESPONSE.jobs, jobSize(id, recordBytes)), JOB.id, id);
+    at = put(bytes, at, RESPONSE.jobs, jobSize(id, recordBytes, lastError));
+    at = putId(bytes, at, JOB.id, id);
     at = putRecord(bytes, put(bytes, at, JOB.record, recordBytes), record);
-    at = put(bytes, at, JOB.lastError, 0);
+    at = putText(bytes, at, JOB.lastError, lastError);
   }
   return bytes;
 }
@@ -193,8 +157,8 @@ export const decodePlainJobs = plainDecoder((reader): WorkResponse | undefined =
       const end = reader.length() + reader.at;
       const id = readId(expect(reader, JOB.id));
       const record = readRecord(expect(reader, JOB.record));
-      if (expect(reader, JOB.lastError).length() !== 0 || reader.at !== end) return undefined;
-      jobs.push({ id, record, lastError: "" });
+      jobs.push({ id, record, lastError: readText(reader, JOB.lastError) });
+      if (reader.at !== end) return undefined;
     } else return undefined;
   }
   return { joined: null, closed, taken: [], jobs };

@@ -217,6 +217,55 @@ export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean 
   return true;
 }
 
+/** The library's state of a server's call. */
+interface LibraryCall {
+  readonly stream: ServerHttp2Stream;
+  handler: { readonly deserialize: (bytes: Buffer) => unknown };
+  decompressMessage(message: Buffer, encoding: string): Buffer | Promise<Buffer>;
+}
+
+const libraryCalls = new WeakMap<ServerHttp2Stream, LibraryCall>();
+
+/** Prepares a server for {@link tapMessages}. Only its first interceptor sees the real call. */
+export function exposeCalls(server: Server): void {
+  const { interceptors } = server as unknown as { readonly interceptors: unknown[] };
+  interceptors.unshift((_method: unknown, call: LibraryCall) => {
+    libraryCalls.set(call.stream, call);
+    return call;
+  });
+}
+
+interface MessageTap {
+  /** Runs `inflate`, which decompresses a message of `bytes` bytes up to the size limit. */
+  inflating(bytes: number, inflate: () => Promise<Buffer>): Promise<Buffer>;
+  readonly decoded: ((message: unknown) => void) | undefined;
+}
+
+/**
+ * Shows `tap` what the requests of a stream grow into. The library decompresses and decodes all
+ * messages of all calls as they arrive, and limits only the size of each.
+ */
+export function tapMessages(stream: ServerHttp2Stream, tap: MessageTap): void {
+  const call = libraryCalls.get(stream);
+  assert(call !== undefined, "grpc-js gives its interceptors the call of a stream");
+
+  const decompress = call.decompressMessage.bind(call);
+  call.decompressMessage = (message, encoding) =>
+    encoding === "identity"
+      ? decompress(message, encoding)
+      : tap.inflating(message.length, async () => await decompress(message, encoding));
+
+  const { decoded } = tap;
+  if (decoded === undefined) return;
+  const { handler } = call;
+  const deserialize = (bytes: Buffer): unknown => {
+    const message = handler.deserialize(bytes);
+    decoded(message);
+    return message;
+  };
+  call.handler = { ...handler, deserialize };
+}
+
 /**
  * Calls `listener` for each chunk that arrives on a stream, even if nobody reads the stream.
  * Returns a function that removes the listener.

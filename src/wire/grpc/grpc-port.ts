@@ -11,7 +11,7 @@ import { logVerbosity, type Server, ServerCredentials, setLogVerbosity } from "@
 import { LogError } from "../../common/errors.ts";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Scheduler } from "../../common/ports.ts";
-import { http2ServerOf, interceptStreams } from "./grpc-internals.ts";
+import { exposeCalls, http2ServerOf, interceptStreams } from "./grpc-internals.ts";
 import { drainBeforeLimits } from "./stream-resets.ts";
 import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { addLink } from "./call-links.ts";
@@ -134,6 +134,7 @@ export class GrpcPort {
       this.#keepAlive(accepted, session);
     });
 
+    exposeCalls(server);
     this.#guardCalls(http2Server);
 
     const { listen, purpose } = this.#options;

@@ -25,10 +25,21 @@ export interface AdminService {
   readonly CreateLog: Method<CreateLogRequest, CreateLogResponse>;
   readonly AddPartitions: Method<AddPartitionsRequest, AddPartitionsResponse>;
   readonly DeleteLog: Method<DeleteLogRequest, DeleteLogResponse>;
+  readonly ReceiveLog: Method<ReceiveLogRequest, ReceiveLogResponse>;
+  readonly WriteFile: Method<WriteFileRequest, WriteFileResponse>;
+  readonly PublishLog: Method<PublishLogRequest, PublishLogResponse>;
 }
 
 export type NotInNamedLogAdmin =
-  "Upgrade" | "ChangeMember" | "Diagnostics" | "CreateLog" | "AddPartitions" | "DeleteLog";
+  | "Upgrade"
+  | "ChangeMember"
+  | "Diagnostics"
+  | "CreateLog"
+  | "AddPartitions"
+  | "DeleteLog"
+  | "ReceiveLog"
+  | "WriteFile"
+  | "PublishLog";
 
 export interface WireLogSettings {
   readonly segmentBytes?: number | undefined;
@@ -455,3 +466,117 @@ export interface DeleteLogRequest {
 }
 
 export type DeleteLogResponse = object;
+
+/**
+ * A log that begins with the files of a backup. `balsa restore` and `balsa log copy` describe it.
+ */
+export interface WireIncomingLog {
+  readonly name: string;
+  /**
+   * 16 hex digits, with which the ids of the partitions end. So a repeated command finds its log.
+   */
+  readonly token: string;
+  /** The cluster version that the files need. */
+  readonly clusterVersion: number;
+  /** The voters for which the added entries were made. */
+  readonly voters: readonly string[];
+  /** The encryption keys that the files need. */
+  readonly keyIds: readonly string[];
+  readonly partitions: readonly WireIncomingPartition[];
+}
+
+export interface WireIncomingPartition {
+  /** The settings with which an empty partition begins, as JSON in the form of a settings entry. */
+  readonly settings: string;
+  /** The disk space that the partition needs. */
+  readonly bytes: number;
+  /** The number of files. With 0, the partition begins empty, and needs no further field. */
+  readonly files: number;
+  /** A hash of the names and contents of the files. */
+  readonly digest: string;
+  /** The number of bytes that are kept of the last segment. */
+  readonly activeBytes: number;
+  /** The last entry that is kept, and the offset after its records. */
+  readonly endIndex: number;
+  readonly endOffset: number;
+  /** The chain value before entry 1. */
+  readonly firstChain: number;
+  /**
+   * The id of the log from which the cipher keys are derived. It is empty if nothing is encrypted.
+   */
+  readonly cipherId: string;
+  /** The entries that the nodes add at the end. */
+  readonly entries: readonly WireIncomingEntry[];
+}
+
+export interface WireIncomingEntry {
+  /** The type is "config" or "control". */
+  readonly type: string;
+  readonly payload: Uint8Array;
+}
+
+export interface ReceiveLogRequest {
+  readonly log: WireIncomingLog | null;
+  /** If true, the node only checks that it has the keys, the remote storage and the space. */
+  readonly onlyChecks: boolean;
+}
+
+export interface ReceiveLogResponse {
+  readonly partitions: readonly WireReceivedPartition[];
+}
+
+export interface WireReceivedPartition {
+  /** Names the directory that takes the files. */
+  readonly key: string;
+  /** The step is "receiving", "completing" or "staged". A staged partition needs nothing more. */
+  readonly step: string;
+}
+
+export interface WriteFileRequest {
+  /** The name of the new log, and the key from ReceiveLog. */
+  readonly name: string;
+  readonly key: string;
+  readonly file: WireIncomingFile | null;
+  /** The node drops the content unless it continues what has arrived. */
+  readonly position: number;
+  readonly content: Uint8Array;
+}
+
+export interface WireIncomingFile {
+  /** The kind is "segment", "checkpoint", "manifest" or "compacted". */
+  readonly kind: string;
+  readonly name: string;
+  readonly bytes: number;
+  /** The SHA-256 in hex. For a segment it covers the frames, as in its footer. */
+  readonly sha256: string;
+}
+
+export interface WriteFileResponse {
+  /** Where the next piece begins: the size once the file is verified, or 0 if that has failed. */
+  readonly position: number;
+}
+
+export interface PublishLogRequest {
+  readonly log: WireIncomingLog | null;
+  /** If true, nothing is created. The log may then be described in part. */
+  readonly onlyChecks: boolean;
+  /** The names of groups and queues in the backup, which the command wants to print. */
+  readonly encryptedNames: readonly WireEncryptedName[];
+}
+
+export interface WireEncryptedName {
+  readonly text: string;
+  readonly hash: string;
+  /** That of a partition, or empty for the default log. */
+  readonly cipherId: string;
+}
+
+export interface PublishLogResponse {
+  /** The id of partition 0. After a check, it is empty unless this token has created the log. */
+  readonly id: string;
+  readonly voters: readonly string[];
+  /**
+   * One for each encrypted name. It is empty if the node lacks the key, or the caller the right.
+   */
+  readonly names: readonly string[];
+}

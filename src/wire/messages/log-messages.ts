@@ -127,6 +127,13 @@ export interface AppendStreamResponse {
   readonly opened: ProducerOpened | null;
   readonly acks: AppendAcks | null;
   readonly failures: readonly AppendFailure[];
+  /**
+   * Set if the log has segment.records. A node never splits a batch, so a producer that wants full
+   * segments ends its batches at segment_base_offset plus the multiples of this number.
+   */
+  readonly segmentRecords?: number | undefined;
+  /** The first offset of the segment that takes the next record. */
+  readonly segmentBaseOffset?: number | undefined;
 }
 
 export interface ProducerOpened {
@@ -339,6 +346,11 @@ export interface WireGroupActivity {
   readonly lagMs?: number | undefined;
   /** True if the group has no member, and records have waited for a minute without any commit. */
   readonly unattended: boolean;
+  /**
+   * How long the position has not moved, although the group has a member and records wait. Unset
+   * below ten seconds. A new leader counts from zero.
+   */
+  readonly stalledMs?: number | undefined;
 }
 
 export interface WireGroupMember {
@@ -615,6 +627,11 @@ export interface WireQueue {
    * reached their limit of unfinished jobs.
    */
   readonly overBudget?: boolean | undefined;
+  /**
+   * How long a due job has waited behind running jobs, none of which has ended meanwhile. Unset
+   * below ten seconds. Only the leader sets it, and a new leader counts from zero.
+   */
+  readonly stalledMs?: number | undefined;
 }
 
 /** What has happened since the queue was created. */
@@ -762,6 +779,11 @@ export interface ReadRequest {
   readonly minHighWatermark?: number | undefined;
   /** If this is above 0, the answer has at most this many records. */
   readonly maxRecords?: number | undefined;
+  /**
+   * If this is set, it replaces from_offset: the read begins at the first record with this
+   * timestamp or a later one. A node that knows this field sets offset_at_timestamp.
+   */
+  readonly atTimestamp?: number | undefined;
 }
 
 export interface ReadResponse {
@@ -780,6 +802,8 @@ export interface ReadResponse {
   readonly fastestAt?: string | undefined;
   /** This has the same meaning as in TailResponse. */
   readonly partitions?: number | undefined;
+  /** If the request has at_timestamp, this is the offset at which the read began. */
+  readonly offsetAtTimestamp?: number | undefined;
 }
 
 export interface TailRequest {
@@ -1311,4 +1335,6 @@ export interface WireListedLog {
   readonly unconfirmed?: boolean | undefined;
   /** This node has closed the log or has not opened it yet, so it does not know `bytes`. */
   readonly notOpen?: boolean | undefined;
+  /** Set for a restored or copied log that derives its cipher keys from this id. */
+  readonly cipherId?: string | undefined;
 }

@@ -1,6 +1,8 @@
 import { constants, type ServerHttp2Stream } from "node:http2";
 import { MAX_HEADER_BYTES } from "../../common/limits.ts";
-import { onArrival, tapRequest } from "../grpc/grpc-internals.ts";
+import { isBytes } from "../../common/realms.ts";
+import { Semaphore } from "../../common/semaphore.ts";
+import { onArrival, tapMessages, tapRequest } from "../grpc/grpc-internals.ts";
 import type { CallQueue, QueuedCall } from "./call-queue.ts";
 
 export interface CallLimits {
@@ -34,12 +36,17 @@ const PIECE_OVERHEAD_BYTES = 512;
  * of the read can be freed.
  */
 const MIN_SLICE_BYTES = 4096;
+/** The memory counted for each element of a list in a decoded message. */
+const ELEMENT_BYTES = 256;
+/** A message's size is known only after its decompression, so few are decompressed at a time. */
+const DECOMPRESSIONS = 2;
 
 /**
  * Limits the calls of one port and the request bytes that they keep in memory. grpc-js keeps a
  * message until it is whole, and its flow control looks at each stream alone, so a few clients that
  * never finish could fill the memory. Here all calls share one limit. When it is passed, the calls
- * that have received nothing for the longest time end.
+ * that have received nothing for the longest time end. A message also counts with the bytes and
+ * objects that it grows into.
  */
 export class PortCalls {
   readonly refused: RefusedCalls = { busy: 0, calls: 0, headers: 0, rights: 0, memory: 0 };
@@ -48,6 +55,7 @@ export class PortCalls {
   readonly #calls = new Set<Call>();
   /** The last call in `#calls`. Most messages come on the same stream as the previous one. */
   #latest: Call | undefined;
+  readonly #decompressions = new Semaphore(DECOMPRESSIONS);
   #open = 0;
   #requestBytes = 0;
 
@@ -123,9 +131,47 @@ export class PortCalls {
       decoding: (piece) => call.take(piece),
     });
     if (!isRead) return;
-    if (streaming) stream.on("resume", () => this.#hold(call, Math.min(call.held, call.untaken)));
-    stream.once("end", () => this.#hold(call, 0)).once("close", () => this.#forget(call));
+
+    tapMessages(stream, {
+      inflating: (bytes, inflate) => this.#inflate(call, bytes, inflate, streaming),
+      decoded: streaming
+        ? (message) => this.#grow(call, ELEMENT_BYTES * elementsOf(message))
+        : undefined,
+    });
+
+    if (streaming) {
+      stream.on("resume", () => {
+        call.grown = 0;
+        this.#hold(call, Math.min(call.held, call.untaken));
+      });
+    }
+    stream.once("end", () => this.#hold(call, call.grown)).once("close", () => this.#forget(call));
     if (stream.readableLength > 0) this.#hold(call, stream.readableLength);
+  }
+
+  async #inflate(
+    call: Call,
+    bytes: number,
+    inflate: () => Promise<Buffer>,
+    streaming: boolean,
+  ): Promise<Buffer> {
+    // The message waits for its turn, so it still counts when the client ends the call.
+    call.grown += bytes;
+    return await this.#decompressions.run(async () => {
+      if (call.isOver) throw new Error("the call has ended");
+      const plain = await inflate();
+      this.#grow(call, plain.length);
+
+      if (!streaming && call.stream.readableEnded) this.#hold(call, 0);
+      else if (!streaming) call.grown = 0;
+      return plain;
+    });
+  }
+
+  #grow(call: Call, bytes: number): void {
+    if (bytes === 0 || call.isOver) return;
+    call.grown += bytes;
+    this.#hold(call, call.held + bytes);
   }
 
   #hold(call: Call, bytes: number): void {
@@ -159,10 +205,21 @@ function costOf({ length, buffer }: Buffer): number {
   return Math.max(length, shared) + PIECE_OVERHEAD_BYTES;
 }
 
+/** Counts the elements of a message's lists. No element of a request has a list of its own. */
+function elementsOf(message: unknown): number {
+  if (typeof message !== "object" || message === null || isBytes(message)) return 0;
+  if (Array.isArray(message)) return message.length;
+  let count = 0;
+  for (const name in message) count += elementsOf(message[name as keyof typeof message]);
+  return count;
+}
+
 /** Tracks the messages of one call. Each is a flag, four bytes of length, and the content. */
 class Call {
   readonly stream: ServerHttp2Stream;
   held = 0;
+  /** The part of `held` that stays until the handler has taken all decoded messages. */
+  grown = 0;
   #headerBytes = 0;
   #length = 0;
   /** Bytes that the current message still lacks. */
@@ -171,6 +228,10 @@ class Call {
 
   constructor(stream: ServerHttp2Stream) {
     this.stream = stream;
+  }
+
+  get isOver(): boolean {
+    return this.stream.closed || this.stream.destroyed;
   }
 
   /** Bytes of the unfinished message, and those that wait to be read. */

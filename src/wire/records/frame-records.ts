@@ -14,10 +14,12 @@ import {
 import type { LogRecord } from "../messages/log-messages.ts";
 import {
   type BatchRecord,
-  decodeRecordBatch,
+  decodeBatchWith,
+  type EncodedHeaders,
   type EncodedRecord,
+  iterateBatch,
   joinBatch,
-  recordOfBatch,
+  partOfBatch,
   splitBatch,
 } from "./record-batch.ts";
 
@@ -50,56 +52,71 @@ export function* iterateFrames(bytes: Uint8Array): Generator<Frame> {
  * Decodes the batch of a data frame.
  * @throws LogError CORRUPT when the payload is not a batch of `recordCount` records
  */
-export function frameBatch(frame: Frame): BatchRecord[] {
-  const { baseOffset, recordCount } = frame.header;
-  const batch = decodeRecordBatch(payloadOf(frame));
-  if (batch.length === recordCount) return batch;
-  throw new LogError(
+export function frameBatch<Headers>(
+  frame: Frame,
+  convert: (headers: EncodedHeaders) => Headers,
+): BatchRecord<Headers>[] {
+  const batch = decodeBatchWith(payloadOf(frame), "CORRUPT", convert);
+  if (batch.length !== frame.header.recordCount) throw wrongCount(frame, batch.length);
+  return batch;
+}
+
+function wrongCount({ header: { baseOffset, recordCount } }: Frame, found: number): LogError {
+  return new LogError(
     "CORRUPT",
-    `the frame at offset ${baseOffset} counts ${recordCount} records and holds ${batch.length}`,
+    `the frame at offset ${baseOffset} counts ${recordCount} records and holds ${found}`,
     { hint: "run `balsa verify DIR` on the node that served it" },
   );
 }
 
 /** Returns the records of one frame with their offsets. Only a `data` frame has any. */
 export function frameRecords(frame: Frame): LogRecord[] {
-  const { header } = frame;
-  if (header.type !== "data") return [];
-
-  const batch = frameBatch(frame);
-  const producerId = header.producer?.id ?? 0;
-  const producerEpoch = header.producer?.epoch ?? 0;
-  const firstSequence = header.producer?.sequence ?? 0;
-  return batch.map((record, i) => ({
-    offset: header.baseOffset + i,
-    term: header.term,
-    timestamp: header.timestamp,
-    key: record.key,
-    value: record.value,
-    headers: record.headers,
-    producerId,
-    producerEpoch,
-    producerSequence: producerId === 0 ? 0 : firstSequence + i,
-    index: header.index,
-    createTime: record.createTime,
-  }));
+  return [...recordsFrom(frame, 0)];
 }
 
-/** Builds a frame from consecutive records of another frame, as compaction does. */
-function partOf(
-  { header }: Frame,
-  skip: number,
-  records: readonly Pick<EncodedRecord, "bytes">[],
-): Frame {
+/**
+ * Yields the records of one frame from the offset `from` on. It decodes each on demand, so a reader
+ * that stops or waits has not paid for the rest of a large batch.
+ * @throws LogError CORRUPT when the payload is not a batch of `recordCount` records
+ */
+export function* recordsFrom(frame: Frame, from: number): Generator<LogRecord> {
+  const { baseOffset, index, producer, recordCount, term, timestamp, type } = frame.header;
+  let at = Math.max(0, from - baseOffset);
+  if (type !== "data" || at > recordCount) return;
+
+  const { id: producerId = 0, epoch: producerEpoch = 0, sequence = 0 } = producer ?? {};
+  for (const { key, value, headers, createTime } of iterateBatch(payloadOf(frame), at)) {
+    if (at < recordCount) {
+      yield {
+        offset: baseOffset + at,
+        term,
+        timestamp,
+        key,
+        value,
+        headers,
+        producerId,
+        producerEpoch,
+        producerSequence: producerId === 0 ? 0 : sequence + at,
+        index,
+        createTime,
+      };
+    }
+    at++;
+  }
+  if (at !== recordCount) throw wrongCount(frame, at);
+}
+
+/** Builds a frame from the `batch` of `count` consecutive records of another frame. */
+function partOf({ header }: Frame, skip: number, count: number, batch: Uint8Array): Frame {
   const { baseOffset, producer } = header;
   const stamp = {
     ...header,
     flags: COMPACTED_FLAG,
     baseOffset: (baseOffset + skip) as Offset,
-    recordCount: records.length,
+    recordCount: count,
     producer: producer && { ...producer, sequence: producer.sequence + skip },
   };
-  return encodeFrame(stamp, joinBatch(records), 0);
+  return encodeFrame(stamp, batch, 0);
 }
 
 /**
@@ -111,7 +128,7 @@ export function halvedAbove(maxBytes: number, frame: Frame): Frame[] {
   let rest = records.reduce((bytes, record) => bytes + record.bytes.length + 2, 0) / 2;
   const middle = records.findIndex((record) => (rest -= record.bytes.length + 2) <= 0);
   const cut = Math.max(1, middle);
-  return [partOf(frame, 0, records.slice(0, cut)), partOf(frame, cut, records.slice(cut))];
+  return [sliceOf(frame, 0, cut), sliceOf(frame, cut, records.length - cut)];
 }
 
 /** Returns the frames in `bytes`, reduced to the records that `isWanted` selects. */
@@ -130,8 +147,8 @@ export function selectRecords(
     for (let from = wanted.indexOf(true); from >= 0; ) {
       const next = wanted.indexOf(false, from);
       const end = next < 0 ? wanted.length : next;
-      const isWhole = end - from === wanted.length;
-      frames.push(isWhole ? frame : partOf(frame, from, records.slice(from, end)));
+      if (end - from === wanted.length) frames.push(frame);
+      else frames.push(partOf(frame, from, end - from, joinBatch(records.slice(from, end))));
       from = wanted.indexOf(true, end);
     }
   }
@@ -182,10 +199,7 @@ export function firstRecords(
 
 function sliceOf(frame: Frame, skip: number, count: number): Frame {
   if (count === frame.header.recordCount) return frame;
-  const batch = payloadOf(frame);
-  const records =
-    count === 1 ? [recordOfBatch(batch, skip)] : splitBatch(batch).slice(skip, skip + count);
-  return partOf(frame, skip, records);
+  return partOf(frame, skip, count, partOfBatch(payloadOf(frame), skip, count));
 }
 
 /** Returns the average size of a record in the first frame that has any. */

@@ -1,7 +1,8 @@
 import { isUtf8 } from "node:buffer";
 import type { ProducerStamp } from "../../common/frame.ts";
+import { asBuffer } from "../codecs/short-text.ts";
 import { exactHeaders, headersToStore } from "./header-map.ts";
-import type { BatchRecord } from "./record-batch.ts";
+import type { NewHeader, NewRecord } from "./record-batch.ts";
 
 /** This file converts records to the lines of text that the command line and HTTP use. */
 
@@ -33,14 +34,26 @@ export function recordJson(record: PrintedRecord) {
     key: key === null || typeof key === "string" ? key : bytesJson(key),
     value: value === null ? null : bytesJson(value),
     // JSON leaves out the fields that are undefined.
-    headers: headers.size === 0 ? undefined : Object.fromEntries(headers),
-    exactHeaders: exactHeaders(headers)?.map((one) => [one.name, bytesJson(one.value)] as const),
+    headers: headers.size === 0 ? undefined : objectOf(headers),
+    exactHeaders: exactHeaders(headers)?.map(headerJson),
     producer,
   };
 }
 
+/** This is several times as fast as `Object.fromEntries`, which only the name `__proto__` needs. */
+function objectOf(headers: ReadonlyMap<string, string>): Record<string, string> {
+  if (headers.has("__proto__")) return Object.fromEntries(headers);
+  const object: Record<string, string> = {};
+  for (const [name, value] of headers) object[name] = value;
+  return object;
+}
+
+function headerJson({ name, value }: NewHeader): readonly [string, JsonBytes] {
+  return [name, typeof value === "string" ? value : bytesJson(value)];
+}
+
 export function bytesJson(bytes: Uint8Array): JsonBytes {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const buffer = asBuffer(bytes);
   return isUtf8(bytes) ? buffer.toString() : { base64: buffer.toString("base64") };
 }
 
@@ -52,9 +65,9 @@ export interface RecordInput {
   readonly createTime?: number | undefined;
 }
 
-const NO_HEADERS: BatchRecord["headers"] = [];
+const NO_HEADERS: NewRecord["headers"] = [];
 
-export function batchRecordOf({ key, value, headers, createTime }: RecordInput): BatchRecord {
+export function batchRecordOf({ key, value, headers, createTime }: RecordInput): NewRecord {
   if (headers === undefined) return { key, value, headers: NO_HEADERS, createTime };
   return { key, value, headers: headersToStore(headers), createTime };
 }

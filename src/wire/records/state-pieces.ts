@@ -1,5 +1,5 @@
 // A program that embeds a node saves its state in the log, as records that are called pieces.
-import { decodeRecordBatch, type RecordHeader } from "./record-batch.ts";
+import { iterateBatch, type RecordHeader } from "./record-batch.ts";
 
 /**
  * Marks a piece: `<covered offset> <id> <piece>/<pieces>`. This grammar must never change, because
@@ -31,9 +31,12 @@ export function parseStatePiece(text: string): StatePiece | undefined {
 
 /** Returns the headers of a batch that are reserved for pieces. */
 export function stateHeadersIn(batch: Uint8Array): readonly RecordHeader[] {
-  return headersIn(batch, HEADER_BYTES).filter(
-    ({ name }) => name === STATE_HEADER || name.startsWith(`${STATE_HEADER}.`),
-  );
+  const found: RecordHeader[] = [];
+  for (const header of headersIn(batch, HEADER_BYTES)) {
+    const { name } = header;
+    if (name === STATE_HEADER || name.startsWith(`${STATE_HEADER}.`)) found.push(header);
+  }
+  return found;
 }
 
 export function isStateVersion(version: unknown): version is number {
@@ -47,14 +50,16 @@ export function parseNeeds(text: string): number {
 
 /** Returns the highest number that a record of the batch has in {@link NEEDS_HEADER}, or 0. */
 export function needsOfBatch(batch: Uint8Array): number {
-  return headersIn(batch, NEEDS_BYTES)
-    .filter(({ name }) => name === NEEDS_HEADER)
-    .reduce((most, { value }) => Math.max(most, parseNeeds(new TextDecoder().decode(value))), 0);
+  let most = 0;
+  for (const { name, value } of headersIn(batch, NEEDS_BYTES)) {
+    if (name === NEEDS_HEADER) most = Math.max(most, parseNeeds(new TextDecoder().decode(value)));
+  }
+  return most;
 }
 
-/** Returns all headers of a batch, or none if the batch does not contain `text`. */
-function headersIn(batch: Uint8Array, text: Buffer): readonly RecordHeader[] {
+/** Yields all headers of a batch, or none if the batch does not contain `text`. */
+function* headersIn(batch: Uint8Array, text: Buffer): Generator<RecordHeader> {
   // The search spares almost every batch the decoding.
-  if (!Buffer.from(batch.buffer, batch.byteOffset, batch.length).includes(text)) return [];
-  return decodeRecordBatch(batch).flatMap(({ headers }) => headers);
+  if (!Buffer.from(batch.buffer, batch.byteOffset, batch.length).includes(text)) return;
+  for (const { headers } of iterateBatch(batch, 0)) yield* headers;
 }

@@ -2,7 +2,8 @@ import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { batchesOfLines, InputNotes } from "../../../src/cli/records/append-input.ts";
-import { MAX_RECORD_BYTES } from "../../../src/common/limits.ts";
+import { MAX_RECORD_BYTES, MAX_RECORD_HEADERS } from "../../../src/common/limits.ts";
+import { JsonRecords } from "../../../src/input/json-records.ts";
 
 const NEWLINE = 10;
 const objects = (count: number) =>
@@ -117,5 +118,19 @@ describe("Lines without keys", () => {
 
   it("are refused if they are compressed", async () => {
     await expect(valuesIn(gzipSync("a\n"))).rejects.toThrow("compressed with gzip");
+  });
+});
+
+describe("A line of JSON with many headers", () => {
+  const lineOf = (count: number) => {
+    const headers = Object.fromEntries(Array.from({ length: count }, (_, at) => [at, ""]));
+    return `${JSON.stringify({ value: "v", headers })}\n`;
+  };
+
+  it("is refused with its number only above the limit", async () => {
+    const input = lineOf(MAX_RECORD_HEADERS) + lineOf(MAX_RECORD_HEADERS + 1);
+    await expect(recordsIn(input, { json: new JsonRecords() }, 4096)).rejects.toThrow(
+      "line 2 has more than 1024 headers",
+    );
   });
 });

@@ -21,6 +21,11 @@ describe("a position", () => {
     ["@2026-01-31", { timestamp: Date.UTC(2026, 0, 31) }],
   ])("reads %s", (text, from) => expect(parseFrom("-o", text)).toEqual(from));
 
+  it("refuses an offset as the web UI prints it, which would be a time in 1970", () => {
+    expect(() => parseFrom("-o", "@49999")).toThrow("for an offset, write 49999");
+    expect(parseFrom("-o", "@0")).toEqual({ timestamp: 0 });
+  });
+
   it("refuses a day that its month does not have", () => {
     expect(() => parseFrom("-o", "@2026-02-29T12:00:00Z")).toThrow("is not a valid position");
     expect(parseFrom("-o", "@2028-02-29")).toEqual({ timestamp: Date.UTC(2028, 1, 29) });

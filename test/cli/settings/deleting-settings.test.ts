@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import {
   deletionsBy,
   retentionNote,
+  unaskedDeletions,
   withImpliedLimits,
 } from "../../../src/cli/settings/deleting-settings.ts";
 import { assignment } from "../../../src/cli/settings/settings-text.ts";
@@ -17,6 +18,24 @@ function changes(text: string): Partial<LogSettings> {
 function settings(text: string): LogSettings {
   return { ...DEFAULT_LOG_SETTINGS, ...changes(text) } as LogSettings;
 }
+
+describe("the note on a new log", () => {
+  const NONE = "retention.ms=unlimited retention.bytes=unlimited";
+  const noteOn = (ofNode: string, given: string) =>
+    unaskedDeletions(changes(given), settings(`${NONE} ${ofNode} ${given}`));
+
+  it("names what the node's configuration makes it delete", () => {
+    expect(noteOn(`${COMPACT},delete retention.ms=7d`, "segment.records=5")).toBe(
+      "cleanup.policy=compact,delete retention.ms=7d, so it deletes " +
+        "all records of a key but the newest, and records that are older than 7d",
+    );
+  });
+
+  it("is left out if the user has asked for all deletions", () => {
+    expect(noteOn("segment.bytes=1MiB", "")).toBeUndefined();
+    expect(noteOn("retention.ms=7d", `${COMPACT},delete retention.ms=1d`)).toBeUndefined();
+  });
+});
 
 describe("the note on retention", () => {
   const DEFAULTS = "segment.ms=7d retention.ms=unlimited retention.bytes=unlimited";

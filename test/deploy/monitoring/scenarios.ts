@@ -426,6 +426,18 @@ const OF_CONSUMERS: readonly Scenario[] = [
     },
   },
   {
+    title: "a member and a worker hang",
+    options: { nodes: 1 },
+    alerts: ["GroupStalled", "QueueStalled"],
+    async play(cluster) {
+      const member = { leaseMs: HOUR_MS, epoch: 0, first: Offset(0), activated() {}, ended() {} };
+      (await cluster.replica()).cursors.join("billing", member);
+      await RawWorker.join(cluster, { places: 1 });
+      await cluster.burst(2);
+      await cluster.simulation.runFor(610_000);
+    },
+  },
+  {
     title: "a group has lost records",
     options: { nodes: 1 },
     alerts: ["GroupLostRecords"],

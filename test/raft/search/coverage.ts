@@ -66,6 +66,8 @@ export const OUT_OF_REACH: Readonly<Record<string, string>> = {
     "It needs a disk that loses synced entries, with which even the real core can lose commits.",
   "old-majority-elects":
     "It needs disks that are set back, and the runtime's vote floor. The simulator finds it.",
+  "empty-replica-leads":
+    "It needs a log that begins with a backup's files. The tests of test/offline/one-log find it.",
   "uncommitted-bytes-unlimited": RESOURCES,
   "follower-disk-filled": RESOURCES,
   "no-check-quorum": LIVENESS,

@@ -200,6 +200,7 @@ describe("a setting", () => {
       ...["advertise.client", "advertise.peer", "remote.storage.location"],
       ...["log.local.retention.ms", "log.local.retention.bytes", "log.max.compaction.lag.ms"],
       ...["tls.cert", "tls.key", "tls.ca", "access.file", "log.max.message.bytes"],
+      ...["log.index.size.max.bytes", "log.retention.check.interval.ms"],
       ...["encryption.key.file", "encryption.key.command", "listen.kafka", "advertise.kafka"],
     ];
     expect(settings.map(({ key }) => key)).toEqual(

@@ -25,7 +25,11 @@ describe("a file with the keys of other log systems", () => {
     interval_bytes: 512
     size_max_bytes: 1024`);
 
-    expect(config.node.cleanerThreads).toBe(3);
+    expect(config.node).toMatchObject({
+      cleanerThreads: 3,
+      indexSizeMaxBytes: 1024,
+      retentionCheckIntervalMs: 10,
+    });
     expect(config.node.settings).toMatchObject({
       segmentBytes: 4096,
       segmentMs: 1000,
@@ -35,10 +39,16 @@ describe("a file with the keys of other log systems", () => {
       minCleanableDirtyRatio: 0.25,
     });
     expect(notices).toEqual([
-      'f:3: "log.retention.check_interval_ms" has no effect: retention is checked every 1 to 10 s',
-      'f:6: "log.index.interval_bytes" has no effect: the index has one entry for every batch',
-      expect.stringMatching(/^f:7: "log.index.size_max_bytes" has no effect: an index grows/),
+      expect.stringMatching(/^f:6: "log.index.interval_bytes" has no effect: .*sparse.*lesson/),
+      expect.stringMatching(/^f:7: log.index.size_max_bytes limits only the segments that have/),
     ]);
+  });
+
+  it("gets deflate for a codec that Balsa lacks, and may remove the limit of indexes", () => {
+    const { config, notices } = resolve("log.compression.type: zstd\nlog.index.size_max_bytes: -1");
+
+    expect(config.node).toMatchObject({ compressionType: "deflate", indexSizeMaxBytes: undefined });
+    expect(notices).toEqual([expect.stringContaining("deflate in place of zstd")]);
   });
 
   it("may call a setting by the name that Kafka's brokers have for it", () => {
@@ -58,7 +68,7 @@ describe("a file with the keys of other log systems", () => {
   performance: { mmap_indices: true, zero_copy: true, compression: lz4 }`;
     const advice = [
       ...["log.segment.bytes", "log.segment.ms", "leave it out"],
-      ...["log.retention.bytes", "log.retention.ms", "leave it out"],
+      ...["log.retention.bytes", "log.retention.ms", "log.retention.check.interval.ms"],
       ...["log.cleanup.policy", "log.cleanup.policy", "log.min.cleanable.dirty.ratio"],
       ...["log.cleaner.threads", "leave it out", "leave it out", "log.compression.type"],
     ];
@@ -93,7 +103,11 @@ describe("a file with the section segmented_log", () => {
   compaction: { enabled: true, strategy: delete, min_ratio: 0.25, threads: 3 }
   performance: { mmap_indices: true, zero_copy: true, compression: lz4 }`);
 
-    expect(config.node).toMatchObject({ cleanerThreads: 3, compressionType: "deflate" });
+    expect(config.node).toMatchObject({
+      cleanerThreads: 3,
+      compressionType: "lz4",
+      retentionCheckIntervalMs: 10,
+    });
     expect(config.node.settings).toMatchObject({
       segmentBytes: 8192,
       segmentMs: 1000,
@@ -104,10 +118,8 @@ describe("a file with the section segmented_log", () => {
     });
     const expected = [
       /^f:2: .*index_interval" has no effect/,
-      /^f:3: .*check_interval" has no effect/,
       /^f:5: .*mmap_indices" has no effect/,
       /^f:5: .*zero_copy" has no effect.*decodes the records unless/,
-      /^f:5: .*deflate in place of lz4/,
       /^f:4: "segmented_log.compaction.enabled" has no effect: .*strategy" turns compaction off/,
     ];
     expect(notices).toEqual(expected.map((line) => expect.stringMatching(line)));

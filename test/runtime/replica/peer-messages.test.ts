@@ -17,6 +17,7 @@ import type {
   FetchRequest,
   Handshake,
 } from "../../../src/transport/peer-transport.ts";
+import { MAX_MESSAGE_ELEMENTS } from "../../../src/common/limits.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../support/node-context.ts";
 import { ManualScheduler } from "../../transport/manual-scheduler.ts";
@@ -90,6 +91,17 @@ describe("frames from a peer", () => {
         tail().chain,
       ).frames?.count,
     ).toBe(1);
+  });
+
+  it("are refused if one message has more than a list may have", () => {
+    const frames: Frame[] = [];
+    for (let end = tail(); frames.length <= MAX_MESSAGE_ELEMENTS; ) {
+      const frame = frameAfter(end);
+      frames.push(frame);
+      end = nextTail(end, frame.header, frame.bytes.length, false);
+    }
+    expect(() => receive(4, frames)).toThrow("a message has 65537 entries");
+    expect(receive(4, frames.slice(0, 20_000)).frames?.count).toBe(20_000);
   });
 
   it.each<[string, Frame]>([

@@ -20,3 +20,17 @@ it("An event stream that has ended sends no heartbeat while its reader is stalle
   await turns(1);
   expect(failed).not.toHaveBeenCalled();
 });
+
+it("A record with Unicode's line breaks is one line for Python's iter_lines too", async () => {
+  const response = new ServerResponse(new IncomingMessage(new Socket()));
+  const write = vi.spyOn(response, "write").mockReturnValue(true);
+  const value = "a\u0085b\u2028c\u2029";
+  const record = { offset: 0, key: null, value: Buffer.from(value), headers: new Map() };
+  await new RecordOutput(response, new AbortController().signal, undefined).write([
+    record as never,
+  ]);
+
+  const line = String(write.mock.lastCall?.[0]);
+  expect(line).toMatch(/^[ -~]+\n$/);
+  expect(JSON.parse(line)).toMatchObject({ value });
+});

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { request } from "node:https";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
+import { MAX_RECORD_HEADERS } from "../../../src/common/limits.ts";
 import { startHttp } from "../../../src/service/http/server.ts";
 import { frameRecords } from "../../../src/wire/records/frame-records.ts";
 import type { TlsCredentials } from "../../../src/wire/tls/tls.ts";
@@ -146,5 +147,26 @@ describe("The objects of a shipper", () => {
     expect(await statusWith({})).toBe(200);
     const [cert, key] = [alice.cert, alice.key].map((path) => readFileSync(path ?? ""));
     expect(await statusWith({ cert, key })).toBe(307);
+  });
+});
+
+describe("The lines of a request", () => {
+  it("become one batch in their order, although they are encoded in parts", async () => {
+    await using served = await serve();
+    const values = Array.from({ length: 200 }, (_, at) => String(at));
+    await post(served.leader, values.map((value) => JSON.stringify({ value })).join("\n"));
+    expect(served.stored()).toEqual(values.map((value) => [undefined, value]));
+    expect(served.n1.frames.filter(({ header }) => header.type === "data")).toHaveLength(1);
+  });
+
+  it("may reach the limit of headers, and not pass it", async () => {
+    await using served = await serve();
+    const lineOf = (count: number) =>
+      JSON.stringify({ value: "v", headers: { ...Array(count).fill("") } });
+    expect(await post(served.leader, lineOf(MAX_RECORD_HEADERS))).toMatchObject({ status: 200 });
+    expect(await post(served.leader, lineOf(MAX_RECORD_HEADERS + 1))).toMatchObject({
+      status: 413,
+      message: "line 1 has more than 1024 headers",
+    });
   });
 });

@@ -2,6 +2,8 @@
 // Kafka port. The HTTP port takes no ids, and uses the guard and the handlers of the client port.
 import type { LogApi } from "../../../src/runtime/node-api.ts";
 import type { CursorStatus } from "../../../src/runtime/replica/features/cursors/cursors-api.ts";
+import { partitionsOfIncoming } from "../../../src/runtime/features/named-logs/incoming-log.ts";
+import { DEFAULT_LOG_SETTINGS, settingsFields } from "../../../src/statemachine/settings.ts";
 import type { CallName } from "../../../src/wire/call-network.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { Writer } from "../../../src/kafka/protocol/fields.ts";
@@ -14,6 +16,25 @@ import { batchOf, produceRequest } from "../../kafka/kafka-cluster.ts";
 const key = Buffer.from("k");
 const token = "0123456789abcdef";
 export const batch = encodeRecordBatch([{ key, value: Buffer.alloc(700), headers: [] }]);
+
+const settings = JSON.stringify(settingsFields(DEFAULT_LOG_SETTINGS));
+const NO_END = { activeBytes: 0, endIndex: 0, endOffset: 0, firstChain: 0 };
+/** A restored log whose only file never arrives. */
+const INCOMING = {
+  name: "incoming",
+  token,
+  clusterVersion: 0,
+  voters: [],
+  keyIds: [],
+  partitions: [{ settings, bytes: 1, files: 1, digest: "", ...NO_END, cipherId: "", entries: [] }],
+};
+const INCOMING_KEY = partitionsOfIncoming(INCOMING)[0]?.files?.key;
+const INCOMING_FILE = {
+  kind: "segment",
+  name: `${"0".repeat(20)}.log`,
+  bytes: 1,
+  sha256: "0".repeat(64),
+};
 
 /** The objects whose ids and names the caller has guessed. */
 export interface Targets {
@@ -87,6 +108,9 @@ export function clientRequests({ cursors, logs, queues }: Targets): Record<CallN
     PreferLeaders: [{ nodeIds: ["n1"] }],
     TransferLeadership: [{ to: "n1" }],
     CreateLog: [{ name: "another", token: "f".repeat(16) }],
+    ReceiveLog: [{ log: INCOMING }],
+    WriteFile: [{ name: INCOMING.name, key: INCOMING_KEY, file: INCOMING_FILE }],
+    PublishLog: [{ log: INCOMING, onlyChecks: true }],
     AddPartitions: ofLogs,
     DeleteLog: ofLogs,
     ChangeMember: [{ change: "add", nodeId: "n2", peerAddress: "n2:7200" }],

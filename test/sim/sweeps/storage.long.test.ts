@@ -3,10 +3,10 @@ import { byTier } from "../../support/seed.ts";
 import { eachOf, sweep } from "./sweep.ts";
 
 describe("a simulation with every fault violates no check", () => {
-  it("with compressed files", async () => {
+  it.each(["compressed", "lz4"])("with files of the mix %s", async (faults) => {
     const seeds = byTier(1, 7);
     await sweep({
-      faults: "compressed",
+      faults,
       seeds,
       inspect: (_result, tally) =>
         tally.add("corruption", tally.of("event bit rot") + tally.of("event file cut")),

@@ -90,6 +90,21 @@ async function costsWith(count: number) {
   return costs;
 }
 
+describe("a backup of many small segments", () => {
+  it("requests most new ones only once, and copies none of them again", async () => {
+    const segments = await sealedSegments(100);
+    const fileSystem = new SimDisk().mount();
+    let requests = 0;
+
+    const backup = await backUp(fileSystem, [nodeOf(segments, () => requests++)]);
+
+    // Only the first 32 are asked for their footers.
+    expect(requests).toBe(132);
+    expect(backup && (await faultsOf({ fileSystem, folder: FOLDER }, backup))).toEqual([]);
+    expect((await backUp(fileSystem, [nodeOf(segments)]))?.newBytes).toBe(0);
+  });
+});
+
 describe("each command for backups", () => {
   const options = WANTED === undefined ? {} : { timeout: 600_000 };
   it("costs at most twelve times as much with ten times the segments", options, async () => {

@@ -123,7 +123,7 @@ describe("a compressed file", () => {
     const bytes = Uint8Array.from(disk.readFile(path));
     const headBytes = new DataView(bytes.buffer).getUint32(bytes.length - 16, true);
     const view = new DataView(bytes.buffer);
-    view.setUint32(8, 2, true);
+    view.setUint32(8, 3, true);
     view.setUint32(headBytes - 4, crc32(bytes.subarray(0, headBytes - 4)), true);
     disk.put(path, bytes);
     await expect(mounted(disk).open(path, "read")).rejects.toMatchObject({ kind: "config" });
@@ -135,7 +135,12 @@ describe("a compressed file", () => {
     // This block should hold 300 bytes, but inflates to 64 MiB of zeros. Its checksum is right.
     const stored = bomb(64 << 20).subarray(0, 299);
     const place = { storedBytes: stored.length, crc: crc32(stored) };
-    const head = encodeHead({ blockBytes: 300, logicalBytes: 300, blocks: [place] });
+    const head = encodeHead({
+      codec: "deflate",
+      blockBytes: 300,
+      logicalBytes: 300,
+      blocks: [place],
+    });
     const trailer = encodeTrailer(head.length);
     disk.put(path, Buffer.concat([head, stored, head, trailer]));
     expect(await readWhole(mounted(disk), path)).toEqual(new Uint8Array(300));
@@ -147,7 +152,12 @@ describe("a compressed file", () => {
     expect(await readWhole(mounted(disk), path)).toHaveLength(lying.length);
 
     // A head whose numbers contradict each other is invalid, although its checksum is right.
-    const odd = encodeHead({ blockBytes: 1, logicalBytes: 2 ** 52, blocks: [place] });
+    const odd = encodeHead({
+      codec: "deflate",
+      blockBytes: 1,
+      logicalBytes: 2 ** 52,
+      blocks: [place],
+    });
     disk.put(path, odd);
     expect(await readWhole(mounted(disk), path)).toHaveLength(odd.length);
   });

@@ -20,7 +20,11 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   common: { folders: [] },
   raft: { folders: ["common"] },
   // The packages of AWS are optional, and are loaded only if a node uses them.
-  storage: { folders: ["common"], types: ["raft"], packages: ["@aws-sdk/", "lru-cache"] },
+  storage: {
+    folders: ["common"],
+    types: ["raft"],
+    packages: ["@aws-sdk/", "lru-cache", "lz4-wasm-nodejs"],
+  },
   statemachine: { folders: ["common"], types: ["raft"] },
   wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },
   answers: { folders: ["common", "wire"] },

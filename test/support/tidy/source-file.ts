@@ -7,7 +7,7 @@ export interface SourceFile {
   readonly text: string;
 }
 
-const TEXT = /\.(ts|mjs|json|jsonc|md|proto|yaml|yml|txt)$|^Procfile$|^LICENSE$|^run$/;
+const TEXT = /\.(ts|tsx|cjs|mjs|json|jsonc|md|proto|yaml|yml|txt)$|^Procfile$|^LICENSE$|^run$/;
 const NOT_OURS: ReadonlySet<string> = new Set(["node_modules", "dist", "data"]);
 
 /** Reads every text file below `root/folder`, in path order. A missing folder has none. */

@@ -25,6 +25,10 @@ const BANNED: readonly { readonly pattern: RegExp; readonly sentence: string }[]
     sentence: "a segment is sealed; a payload is encrypted",
   },
   { pattern: /([fF]aulty|[dD]amaged)Entr/, sentence: "the word for this is corrupt" },
+  {
+    pattern: /setFlagsFromString/,
+    sentence: "a flag of V8 that changes in a running process can lose data; give it at the start",
+  },
   { pattern: /[ \t]+$/, sentence: "white space at the end of the line" },
 ];
 

@@ -93,6 +93,14 @@ const NO_PIXELS = `{
 }`;
 
 /**
+ * A test clicks faster than a person, so the page would take two clicks at one place for a double
+ * click. This script puts a click elsewhere between them. The page still drops a real double click.
+ */
+const SEPARATE_CLICKS = `addEventListener("pointerdown", () => {
+  dispatchEvent(new MouseEvent("click", { detail: 1, clientX: -100 }));
+}, true)`;
+
+/**
  * The time limit of one step in the browser. Unlike the limit of the test, it shows which step
  * hangs.
  */
@@ -118,6 +126,7 @@ export async function openPage(browser: Browser, errors: string[]): Promise<Page
   const page = await browser.newPage({ viewport: { width: 1366, height: 768 } });
   page.setDefaultTimeout(HANG_MS);
   await page.addInitScript(FEW_FRAMES);
+  await page.addInitScript(SEPARATE_CLICKS);
   if (!IS_SECOND_TIER && process.env["SCREENSHOTS"] === undefined) {
     await page.addInitScript(NO_PIXELS);
   }

@@ -27,7 +27,12 @@ export async function manageQueue(page: Page, endpoints: readonly string[]): Pro
   page.once("dialog", (dialog) => void dialog.accept());
   await last.getByRole("button", { name: "Drop" }).click();
   await last.waitFor({ state: "detached" });
+
+  // The second half of the double click comes when Resume has taken the place of Pause.
   await button("Pause queue").click();
-  await button("Resume queue").waitFor();
+  await button("Resume queue").hover();
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+  expect(await page.locator(".job-tools [role=status]").innerText()).toMatch(/^Done: pause/);
   expect(await log.admin.queues()).toMatchObject([{ paused: true, parked: 51, waiting: 0 }]);
 }

@@ -5,7 +5,7 @@ import type { Emphasis } from "../../../src/view/lessons/lesson.ts";
 import { type Lane, stageText, stateText, termOf } from "../../../src/view/page/layout.ts";
 import type { Theme } from "../../../src/view/page/pen.ts";
 import { Stage } from "../../../src/view/page/stage.ts";
-import { storyOf } from "../../../src/view/story.ts";
+import { storyOf, wordsOf } from "../../../src/view/story.ts";
 
 /** The size of the stage on a laptop, beside a lesson. */
 const SIZE = { width: 1000, height: 520 };
@@ -71,7 +71,9 @@ export function pictureAt(history: SceneHistory, nowMs: number, emphasis?: Empha
 
   const story = storyOf(history)
     .filter(({ timeMs }) => timeMs <= nowMs)
-    .map(({ timeMs, nodes, text }) => {
+    .map((item) => {
+      const { timeMs, nodes } = item;
+      const text = nodes.length === 0 ? wordsOf(item, nowMs).text : item.text;
       const names = nodes.flatMap((one) => (one.timeMs <= nowMs ? one.node : []));
       return { timeMs, text: [...names, text].join(" ") };
     });

@@ -14,6 +14,8 @@ export async function readRecords(
   await click("Read records");
   await run("append -K =", Buffer.from('order-77={"total":1.50,"note":"<b>\u202Epaid"}\n'));
   await page.getByRole("button", { name: /order-77/ }).waitFor();
+  await submit("From", "@19990");
+  await page.locator("button.row:first-child").first().getByText("@19990").waitFor();
   await submit("Text", "PAID");
   await page.getByText("1 record has the text PAID.").waitFor();
   await submit("Key", "order-77");

@@ -8,8 +8,9 @@ const ALL = ["n1", "n2", "n3"];
 
 const appending =
   (student: Student, clicks = 1) =>
-  () =>
-    student.click("Append", clicks);
+  async () => {
+    for (let click = 0; click < clicks; click++) await student.click("Append");
+  };
 
 /** The clicks of a student for each lesson, as its steps and hints describe them. */
 export const SOLUTIONS: Readonly<Record<string, (student: Student) => Promise<void>>> = {

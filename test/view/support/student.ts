@@ -14,8 +14,8 @@ export class Student {
     this.details = page.locator("#inspector");
   }
 
-  async click(name: string | RegExp, clickCount = 1): Promise<void> {
-    await this.page.getByRole("button", { name, exact: true }).first().click({ clickCount });
+  async click(name: string | RegExp): Promise<void> {
+    await this.page.getByRole("button", { name, exact: true }).first().click();
   }
 
   /** Opens a panel, such as Records, from the menu. */
@@ -75,6 +75,16 @@ export class Student {
       await again?.();
       await this.skip();
     }
+  }
+
+  /** Reloads the page, and returns the state of the lesson before and after that. */
+  async reload(): Promise<readonly string[]> {
+    const shown = `globalThis.viewer?.lesson && !viewer.isWaiting && !viewer.isDirty &&
+      JSON.stringify([viewer.lesson.stepsDone, viewer.shown.answer, viewer.showsAnswer,
+        viewer.selected, document.querySelector("header p").textContent])`;
+    const before = await valueWhenThere<string>(this.page, shown);
+    await this.page.reload();
+    return [before, await valueWhenThere<string>(this.page, shown)];
   }
 
   /** Asks for the answer of a lesson whose steps are done, and returns what the lesson says. */

@@ -23,33 +23,40 @@ const bytes = fc
 const few = <T>(item: fc.Arbitrary<T>) => fc.array(item, { maxLength: 3 });
 const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined, freq: 3 });
 
+const text = fc.string({ unit: "grapheme" });
 const id = fc.record({ offset: counter, attempt: uint32, dead: fc.boolean() });
 
 const request = fc.record({
   join: fc.constant(null),
-  outcomes: few(fc.record({ id, results: bytes })),
+  outcomes: few(
+    fc.record({ id, error: text, results: bytes }, { requiredKeys: ["id", "results"] }),
+  ),
   stop: fc.boolean(),
 });
 
-function responseWith(createTime: fc.Arbitrary<number | undefined>) {
-  const record = fc.record({
+function recordWith(createTime: fc.Arbitrary<number | undefined>) {
+  return fc.record({
     offset: counter,
     term: counter,
     timestamp: counter,
     key: optional(bytes),
     value: optional(bytes),
-    headers: few(fc.record({ name: fc.string({ unit: "grapheme" }), value: bytes })),
+    headers: few(fc.record({ name: text, value: bytes })),
     producerId: fc.maxSafeNat(),
     producerEpoch: uint32,
     producerSequence: counter,
     index: counter,
     createTime,
   });
+}
+
+function responseWith(createTime: fc.Arbitrary<number | undefined>) {
+  const record = recordWith(createTime);
   return fc.record({
     joined: fc.constant(null),
     closed: few(id),
     taken: fc.constant([]),
-    jobs: few(fc.record({ id, record, lastError: fc.constant("") })),
+    jobs: few(fc.record({ id, record, lastError: text })),
   });
 }
 
@@ -132,4 +139,19 @@ it("An outcome with a number that protobufjs would change is left to protobufjs"
     const outcome = { id: { offset: 1, attempt: 1, dead: false, ...wrong }, results: Buffer.of() };
     expect(encodePlainOutcomes({ join: null, outcomes: [outcome], stop: false })).toBeUndefined();
   }
+});
+
+it("The records of a read, a tail and a get are encoded to the bytes of protobufjs", () => {
+  const stockCalls = stockService(LOG_PROTO, "balsa.log.v1.Log");
+  const record = recordWith(optional(fc.integer({ min: -(2 ** 50), max: 2 ** 50 })));
+  const property = fc.property(few(record), counter, (records, highWatermark) => {
+    const ends = { highWatermark, logStartOffset: 1, compactedTo: 2, nextOffset: 3 };
+    const answer = { ...ends, records, record: records[0] ?? null, frames: Buffer.alloc(0) };
+    for (const call of ["Read", "ReadStream", "Tail", "Get", "GetStream"] as const) {
+      const expected = stockCalls[call]?.responseSerialize(answer);
+      expect(logService()[call].responseSerialize(answer)).toEqual(expected);
+    }
+  });
+
+  fc.assert(property, { seed: SEED, numRuns: rounds(50) });
 });

@@ -42,7 +42,9 @@ type TailCall = Parameters<typeof endStream>[0] & {
 describe("A stream that the node ends with an error", () => {
   it("gives a slow reader every message before the error", async () => {
     const client = await serveTail((call) => {
-      for (let nextOffset = 1; nextOffset <= MESSAGES; nextOffset++) call.write({ nextOffset });
+      for (let nextOffset = 1; nextOffset <= MESSAGES; nextOffset++) {
+        call.write({ nextOffset, records: [] });
+      }
       endStream(call, new LogError("OFFSET_TRIMMED", "gone: é", { logStartOffset: 200 }));
     });
 

@@ -1,5 +1,7 @@
 import { once } from "node:events";
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from "node:http2";
+import type { Readable } from "node:stream";
+import { gzipSync } from "node:zlib";
 import { type handleUnaryCall, Server, type ServerDuplexStream } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
@@ -26,6 +28,12 @@ const method = (name: string, stream: boolean) => ({
   responseDeserialize: bytes,
 });
 
+/** Its handler stalls, and each byte of a message becomes an element of a list. */
+const STALLED = {
+  ...method("Stalled", true),
+  requestDeserialize: (given: Buffer) => ({ list: given[0] === 1 ? [...given] : [] }),
+};
+
 /** A server with one method of each kind that echo, behind a port with small limits. */
 async function serve(limits: { calls?: number; requestBytes?: number } = {}, guard?: PortGuard) {
   const server = new Server();
@@ -34,8 +42,8 @@ async function serve(limits: { calls?: number; requestBytes?: number } = {}, gua
     call.on("data", (message: Buffer) => call.write(message)).on("end", () => call.end());
   };
   server.addService(
-    { Single: method("Single", false), Many: method("Many", true) },
-    { Single: single, Many: many },
+    { Single: method("Single", false), Many: method("Many", true), Stalled: STALLED },
+    { Single: single, Many: many, Stalled: (call: Readable) => call.read(0) },
   );
   const port = new GrpcPort({
     listen: "127.0.0.1:0",
@@ -48,7 +56,7 @@ async function serve(limits: { calls?: number; requestBytes?: number } = {}, gua
       ...limits,
     },
     scheduler: systemScheduler,
-    streaming: ["/test/Many"],
+    streaming: ["/test/Many", "/test/Stalled"],
     windowBytes: WINDOW_BYTES,
     callsKeep: true,
     guard,
@@ -87,6 +95,13 @@ function message(announced: number, sent = announced): Buffer {
   framed.writeUInt32BE(announced, 1);
   return framed;
 }
+
+function compressed(content: Buffer): Buffer {
+  const packed = gzipSync(content);
+  return Buffer.concat([Buffer.of(1), message(packed.length, 0).subarray(1), packed]);
+}
+
+const GZIP = { "grpc-encoding": "gzip" };
 
 describe("a gRPC port's receive window", () => {
   // The library's servers ignore "grpc-node.flow_control_window": everything that was replicated
@@ -167,6 +182,36 @@ describe("a gRPC port", () => {
     }
     expect(port.calls.refused.memory).toBe(0);
     expect(port.calls.open).toBe(1);
+  });
+
+  it.each([
+    ["bytes", Buffer.alloc(400 * KIB)],
+    ["objects", Buffer.alloc(2 * KIB, 1)],
+  ])("counts the %s that waiting messages have grown into", async (_what, content) => {
+    const { port, session } = await serve();
+    const { stream, ended } = call(session, "Stalled", GZIP);
+    stream.write(Buffer.concat(Array.from({ length: 20 }, () => compressed(content))));
+    expect(await ended).toBe(11);
+    await until(() => port.calls.open === 0 && port.calls.requestBytes === 0);
+  });
+
+  it("serves any number of compressed messages that are taken", async () => {
+    const { port, session } = await serve();
+    const request = compressed(Buffer.alloc(300 * KIB));
+    const many = call(session, "Many", GZIP).stream;
+    let answered = 0;
+    many.on("data", (piece: Buffer) => (answered += piece.length));
+    for (let sent = 1; sent <= 5; sent++) {
+      many.write(request);
+      await until(() => answered === sent * (5 + 300 * KIB) && port.calls.requestBytes === 0);
+    }
+
+    const singles = Array.from({ length: 20 }, () => call(session, "Single", GZIP));
+    for (const { stream } of singles) stream.end(request);
+    await Promise.all(singles.map(({ ended }) => ended));
+
+    expect(port.calls.refused.memory).toBe(0);
+    expect(port.calls.requestBytes).toBe(0);
   });
 
   it("counts the memory of every piece of a message", async () => {

@@ -1,8 +1,18 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
-import { encodeFrame, type EntryType, type ProducerStamp } from "../../../src/common/frame.ts";
-import { frameRecords, iterateFrames } from "../../../src/wire/records/frame-records.ts";
+import {
+  encodeFrame,
+  type EntryType,
+  payloadOf,
+  type ProducerStamp,
+} from "../../../src/common/frame.ts";
+import { recordPages } from "../../../src/service/read.ts";
+import {
+  firstRecords,
+  frameRecords,
+  iterateFrames,
+} from "../../../src/wire/records/frame-records.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 
 function frame(
@@ -117,5 +127,31 @@ describe("raw frames", () => {
     expect(() => recordsOf(frame(4, 10, ["a", "b"], { count: 3 }))).toThrow(
       "the frame at offset 10 counts 3 records and holds 2",
     );
+  });
+});
+
+describe("a page from the middle of a batch", () => {
+  /** Whatever looks into the first or the last record fails, because no field has the tag 0. */
+  function withUnreadableEnds(): Uint8Array {
+    const [whole] = iterateFrames(frame(1, 100, ["a", "b", "c", "d", "e"]));
+    if (whole === undefined) throw new Error("there is no frame");
+    const batch = Buffer.from(payloadOf(whole));
+    batch[2] = batch[batch.length - 3] = 0;
+    return encodeFrame(whole.header, batch, 0).bytes;
+  }
+
+  it("is cut without a look into the other records", () => {
+    expect(() => recordsOf(withUnreadableEnds())).toThrow(LogError);
+    const { frames } = firstRecords(withUnreadableEnds(), Offset(101), 2);
+    expect(recordsOf(frames).map(({ offset, value }) => `${offset} ${String(value)}`)).toEqual([
+      "101 b",
+      "102 c",
+    ]);
+  });
+
+  it("is decoded without a look beyond the next record", () => {
+    const [page] = recordPages(withUnreadableEnds(), Offset(101), 150);
+    expect(page?.records.map(({ value }) => String(value))).toEqual(["b", "c"]);
+    expect(page).toMatchObject({ nextOffset: 103, isLast: false });
   });
 });

@@ -4,6 +4,7 @@ import { LogError } from "../../../common/errors.ts";
 import { MAX_LOGS } from "../../../common/limits.ts";
 import {
   checkTopicName,
+  cipherOf,
   DEFAULT_LOG_NAME,
   isLogId,
   type LogId,
@@ -18,6 +19,7 @@ import {
   type LogSettings,
   settingsProblem,
 } from "../../../statemachine/settings.ts";
+import type { WireIncomingLog } from "../../../wire/messages/admin-messages.ts";
 import type { LocalLog } from "../../local-log.ts";
 import type {
   CatalogueApi,
@@ -25,10 +27,14 @@ import type {
   Creation,
   Extension,
   KnownDeletions,
+  Publication,
 } from "../../node-api.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { deletedLog } from "../../../common/log-errors.ts";
 import { logAsLastWord } from "../../../common/log-hints.ts";
+import { type Beginning, partitionsOfIncoming } from "./incoming-log.ts";
+import type { IncomingLogs } from "./incoming-logs.ts";
+import { checkFounders, checkIncoming } from "./publication-checks.ts";
 import { roundRobinLeader } from "./initial-identity.ts";
 import { askForTopic } from "./wanted-topics.ts";
 
@@ -44,6 +50,8 @@ interface NewLog {
   readonly name: string;
   readonly settings: LogSettings;
   readonly token: string | undefined;
+  /** Set if the log begins with the files of a backup. */
+  readonly beginning?: Beginning | undefined;
   /** Settles the call of `create` that asked for this log. It is set only for partition 0. */
   readonly done?: Deferred<NamedLog> | undefined;
 }
@@ -51,6 +59,7 @@ interface NewLog {
 /** Reads and changes the catalogue, through the default log. */
 export class CatalogueChanges implements CatalogueApi {
   readonly #defaultLog: LocalLog;
+  readonly #incoming: IncomingLogs;
   /** Runs one change at a time, so that each change sees the result of all earlier ones. */
   readonly #turns = new Sequencer();
   /**
@@ -59,8 +68,9 @@ export class CatalogueChanges implements CatalogueApi {
    */
   readonly #creations: WaitingCreation[] = [];
 
-  constructor(defaultLog: LocalLog) {
+  constructor(defaultLog: LocalLog, incoming: IncomingLogs) {
     this.#defaultLog = defaultLog;
+    this.#incoming = incoming;
   }
 
   create(name: string, changes: Partial<LogSettings>, options: Creation = {}): Promise<NamedLog> {
@@ -68,6 +78,36 @@ export class CatalogueChanges implements CatalogueApi {
     this.#creations.push({ ...options, name, changes, done });
     void this.#turns.run(() => this.#createWaiting());
     return done.promise;
+  }
+
+  publish(log: WireIncomingLog, onlyChecks: boolean): Promise<Publication> {
+    const { name, token } = log;
+    return this.#change(async (replica) => {
+      const published = (): Publication => {
+        const found = replica.state.catalogue.logs.find((one) => one.name === name);
+        const created = found && hasToken(found, token) ? namedOf(found) : undefined;
+        return { created, voters: replica.members.present().voters };
+      };
+      if (published().created !== undefined) return published();
+
+      const partitions = partitionsOfIncoming(log);
+      const isStaged = !onlyChecks && (await this.#incoming.hasStaged(partitions));
+      // Nothing is awaited from here to the entry, so that the members stay those that are checked.
+      checkNewName(name, replica);
+      checkRoom(replica, partitions.length);
+      checkToken(token);
+      const { context, nodeId, validation } = this.#defaultLog;
+      const { core, leader, members, state } = replica;
+      checkIncoming({ ...context, core, leader, state, validation }, log, partitions);
+      if (onlyChecks) return published();
+
+      checkFounders(nodeId, members.present().voters, log, isStaged);
+      const added = partitions.map(({ files, settings }, at) => {
+        return { name: partitionName(name, at), settings, token, beginning: files?.beginning };
+      });
+      await this.#add(added, replica);
+      return published();
+    });
   }
 
   hasRemoteStore(): boolean {
@@ -213,13 +253,13 @@ export class CatalogueChanges implements CatalogueApi {
   async #add(added: readonly NewLog[], { members, proposals, state }: Replica): Promise<void> {
     const { catalogue, clusterVersion } = state;
     const voters = members.votersWithDisks();
-    const logs = added.map(({ name, settings, token }, at) => {
+    const logs = added.map(({ beginning, name, settings, token }, at) => {
       const id = newLogId(catalogue.created + at + 1, this.#defaultLog.context.random, token);
       const preferred = roundRobinLeader(catalogue.created + at, voters);
       // Each entry's checksum includes that of the entry before it. `firstChain` is the starting
       // value. It differs for every log, so that one log's entries fail the check in any other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
-      return { id, name, voters, preferred, settings, clusterVersion, firstChain };
+      return { id, name, voters, preferred, settings, clusterVersion, firstChain, ...beginning };
     });
 
     const [log] = logs;
@@ -238,16 +278,7 @@ export class CatalogueChanges implements CatalogueApi {
     partitions: number,
     replica: Replica,
   ): LogSettings {
-    const { catalogue } = replica.state;
-    if (
-      checkTopicName(name) === DEFAULT_LOG_NAME ||
-      catalogue.logs.some((log) => log.name === name)
-    ) {
-      throw new LogError("LOG_EXISTS", `the log ${name} exists already`, {
-        hint: `\`balsa log describe ${logAsLastWord(name)}\` shows it`,
-      });
-    }
-
+    checkNewName(name, replica);
     if (partitions < 1) {
       throw new LogError("INVALID_ARGUMENT", `a log has at least 1 partition, not ${partitions}`);
     }
@@ -280,6 +311,15 @@ function canShareEntry(
   if (planned.length === 0) return true;
   const hasRoom = state.catalogue.logs.length + planned.length + partitions < MAX_LOGS;
   return hasRoom && planned.every((log) => log.name !== name);
+}
+
+function checkNewName(name: string, { state }: Replica): void {
+  const isDefault = checkTopicName(name) === DEFAULT_LOG_NAME;
+  if (isDefault || state.catalogue.logs.some((log) => log.name === name)) {
+    throw new LogError("LOG_EXISTS", `the log ${name} exists already`, {
+      hint: `\`balsa log describe ${logAsLastWord(name)}\` shows it`,
+    });
+  }
 }
 
 function checkToken(token: string | undefined): void {
@@ -322,6 +362,6 @@ function checkRoom(replica: Replica, added: number): void {
   }
 }
 
-function namedOf({ id, name }: NamedLog): NamedLog {
-  return { id, name };
+function namedOf(log: NamedLog): NamedLog {
+  return { id: log.id, name: log.name, ...cipherOf(log) };
 }

@@ -2,6 +2,7 @@ import { assert } from "../../../common/assert.ts";
 import { type FatalError, LogError } from "../../../common/errors.ts";
 import {
   type CatalogueIds,
+  cipherOf,
   isLogId,
   type LogId,
   type NamedLog,
@@ -22,7 +23,7 @@ import {
 import { settingsOf } from "../../../statemachine/settings.ts";
 import { CorruptionError, corruptionIn } from "../../../storage/disk/corruption.ts";
 import { IoError } from "../../../storage/disk/file-system.ts";
-import type { InitialIdentity, NamedDirectories } from "../../../storage/named-directories.ts";
+import type { Founding, NamedDirectories } from "../../../storage/named-directories.ts";
 import type { LogChannel } from "../../../transport/peer-transport.ts";
 import { LocalLog, type LogHost } from "../../local-log.ts";
 import { asFatal } from "../../log-context.ts";
@@ -30,6 +31,7 @@ import { NodeMetrics } from "../../observers/metrics/metrics.ts";
 import { deletedLog } from "../../../common/log-errors.ts";
 import { Tracer } from "../../observers/tracer.ts";
 import { ClosedLog, canBecomeNonVoter } from "./closed-log.ts";
+import type { IncomingLogs } from "./incoming-logs.ts";
 import { initialIdentityOf } from "./initial-identity.ts";
 
 /**
@@ -83,6 +85,7 @@ export class NamedLogs {
   readonly #host: LogHost;
   readonly #defaultLog: LocalLog;
   readonly #directories: NamedDirectories;
+  readonly #incoming: IncomingLogs;
   readonly #open = new Map<LogId, OpenLog>();
   readonly #closed = new Map<LogId, CorruptLog>();
   /** The cached result of `all`. It is cleared when a log is opened, closed or deleted. */
@@ -119,7 +122,13 @@ export class NamedLogs {
   #started = false;
   #stopped = false;
 
-  constructor(host: LogHost, defaultLog: LocalLog, directories: NamedDirectories) {
+  constructor(
+    host: LogHost,
+    defaultLog: LocalLog,
+    directories: NamedDirectories,
+    incoming: IncomingLogs,
+  ) {
+    this.#incoming = incoming;
     this.#host = host;
     this.#defaultLog = defaultLog;
     this.#directories = directories;
@@ -201,6 +210,7 @@ export class NamedLogs {
 
   diskSpaceChanged(low: boolean): void {
     this.#isDiskLow = low;
+    if (low) this.#incoming.diskIsLow();
     for (const log of this.all()) log.recoveredReplica?.diskSpaceChanged(low);
     // Logs that were created while the disk was nearly full can be opened now.
     if (!low) this.#followed = undefined;
@@ -209,6 +219,7 @@ export class NamedLogs {
 
   stop(error: LogError): void {
     this.#stopped = true;
+    this.#incoming.stop();
     this.#cancelAnnouncement?.();
     this.#cancelRetry?.();
     for (const cancel of this.#cancelVerdicts) cancel();
@@ -293,6 +304,7 @@ export class NamedLogs {
     const { tracer } = this.#defaultLog.context;
     const directories = this.#directories;
     this.unknownPaths = await directories.recover();
+    if (!this.#stopped) this.#incoming.start();
     for (const path of this.unknownPaths) tracer.trace("log.unknown", { path });
     for (const note of directories.notes) tracer.trace("log.listRepaired", { note });
     await this.#inTurns(directories.idsOf("ready"), (id) =>
@@ -523,13 +535,13 @@ export class NamedLogs {
     }
   }
 
-  #foundingOf(log: LogDescriptor): InitialIdentity {
+  #foundingOf(log: LogDescriptor): Founding {
     const { clusterId } = this.#defaultLog.validation.ours();
     assert(clusterId !== undefined, "logs are created in a cluster");
-    return initialIdentityOf(log, clusterId);
+    return { ...initialIdentityOf(log, clusterId), filesKey: log.origin?.key };
   }
 
-  async #openLog(id: LogId, founding?: InitialIdentity): Promise<void> {
+  async #openLog(id: LogId, founding?: Founding): Promise<void> {
     try {
       await this.#openAndStart(id, founding);
     } catch (thrown) {
@@ -539,7 +551,7 @@ export class NamedLogs {
     }
   }
 
-  async #openAndStart(id: LogId, founding?: InitialIdentity): Promise<void> {
+  async #openAndStart(id: LogId, founding?: Founding): Promise<void> {
     const { transport } = this.#host.ports;
     const directory = await this.#directories.open(id, founding);
     if (this.#stopped) return directory.close();
@@ -555,7 +567,7 @@ export class NamedLogs {
     const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;
     const log: LocalLog = new LocalLog(this.#host, {
-      logRef: this.#namedOf(id, name),
+      logRef: this.#namedOf(id, name, directory.log.cipherId),
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
@@ -600,10 +612,11 @@ export class NamedLogs {
    * Returns the log's id with a name that follows the catalogue. A rescue may add the id to a name,
    * and a node that joins later may create the log before it has the entry with the new name.
    */
-  #namedOf(id: LogId, first: string): NamedLog {
+  #namedOf(id: LogId, first: string, cipherId?: LogId): NamedLog {
     const now = () => findLog(this.#catalogue.logs, id)?.name ?? first;
     return {
       id,
+      ...cipherOf({ cipherId }),
       get name() {
         return first.endsWith(`.${id}`) ? first : now();
       },

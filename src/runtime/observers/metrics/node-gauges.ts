@@ -11,7 +11,7 @@ import type { NodeMetrics } from "./metrics.ts";
 
 /** Adds the metrics of the whole node to those of its default log. */
 export function addNodeMetrics(
-  node: Pick<NodeApi, "whyNotReady">,
+  node: Pick<NodeApi, "incoming" | "whyNotReady">,
   defaultLog: LocalLog,
   journal: NodeJournal,
   space: DiskSpaceMonitor,
@@ -25,6 +25,15 @@ export function addNodeMetrics(
   );
   addDelayCounters(registry, journal, context.budgets);
   addReadinessGauges(registry, node, validation.handshakes);
+  addIncomingGauge(registry, node.incoming);
+}
+
+function addIncomingGauge(metrics: NodeMetrics, incoming: { readonly count: number }): void {
+  metrics.gauge(
+    "balsa_incoming_logs",
+    "Partitions of restored or copied logs whose files wait on this disk.",
+    () => incoming.count,
+  );
 }
 
 /** Adds the gauge that tells a scraper which node it has reached. */

@@ -14,6 +14,17 @@ export interface AppendApi {
   append(batch: AppendBatch, settle: AppendCallback): void;
   /** Fences the earlier epochs of this producer on this leader. Other nodes refuse the call. */
   openProducer(id: number, epoch: number): ProducerOpened;
+  /** Returns undefined unless the log has `segment.records`. */
+  recordLimit(): RecordLimit | undefined;
+}
+
+/** Tells producers where segments end. */
+export interface RecordLimit {
+  readonly segmentRecords: number;
+  /** The first offset of the segment that takes the next record. */
+  readonly segmentBaseOffset: number;
+  /** How many more records that segment takes. */
+  readonly room: number;
 }
 
 /**

@@ -18,7 +18,8 @@ interface Queue {
 
 /**
  * Proposes what a log needs before its leader accepts appends. An old log gets the oldest running
- * version, and then a new log gets its first key and its first settings.
+ * version, and then a new log gets its first key and its first settings. A restored one may need
+ * only the key.
  */
 export class LogInitializer {
   readonly #context: ReplicaContext;
@@ -33,7 +34,7 @@ export class LogInitializer {
   }
 
   get isDone(): boolean {
-    return !this.#isOld && this.#context.state.settings !== undefined;
+    return !this.#isOld && !this.#lacksKey && this.#context.state.settings !== undefined;
   }
 
   /**
@@ -48,6 +49,9 @@ export class LogInitializer {
 
     const key = this.#keys.next();
     if (key === "awaited") return this.#beginLater();
+    const hasSettings = this.#context.state.settings !== undefined;
+    if (key !== undefined && hasSettings) return this.#propose([key]);
+
     const entry = { control: "settings", settings: this.#context.options.settings } as const;
     this.#propose(key === undefined ? [entry] : [key, entry]);
   }
@@ -62,6 +66,13 @@ export class LogInitializer {
 
   get #isOld(): boolean {
     return this.#context.state.clusterVersion < this.#oldestVersion;
+  }
+
+  /** Whether the log began with unencrypted files, in a cluster that encrypts. */
+  get #lacksKey(): boolean {
+    const { defaultLog, directory, state } = this.#context;
+    if (directory.identity.current.log?.originIndex === undefined) return false;
+    return state.encryptionKeys.length === 0 && (defaultLog?.keyIds().length ?? 0) > 0;
   }
 
   #propose(entries: readonly Control[]): void {

@@ -8,7 +8,13 @@ import { LeaderKey } from "../features/encryption/leader-key.ts";
 import type { ReadGate } from "../reads/read-gate.ts";
 import type { ProposedEntry, ReplicaContext } from "../replica-context.ts";
 import { Admission, type AppendChecks, type DeferredAnswer, needsAdmission } from "./admission.ts";
-import type { AppendAck, AppendBatch, ProducerOpened, AppendCallback } from "./append-api.ts";
+import type {
+  AppendAck,
+  AppendBatch,
+  ProducerOpened,
+  AppendCallback,
+  RecordLimit,
+} from "./append-api.ts";
 import { AppendQueue } from "./append-queue.ts";
 import type { KeyIndexes } from "./committed-keys.ts";
 import { LogInitializer } from "./log-initializer.ts";
@@ -341,6 +347,14 @@ export class ProposalQueue {
     this.admission.checkEpoch(id, epoch);
     this.#fences.open(id, epoch);
     return { term: this.#context.leader.term, barrier: this.#context.log.tail.nextOffset };
+  }
+
+  recordLimit(): RecordLimit | undefined {
+    const segmentRecords = this.#context.state.settings?.segmentRecords;
+    if (segmentRecords === undefined) return undefined;
+    const { nextOffset, rollRequested, segmentRecords: records } = this.#context.log.tail;
+    const used = rollRequested || records >= segmentRecords ? 0 : records;
+    return { segmentRecords, segmentBaseOffset: nextOffset - used, room: segmentRecords - used };
   }
 
   /**

@@ -2,6 +2,7 @@ import { assert } from "../../../common/assert.ts";
 import type { FrameBlock } from "../../../common/frame.ts";
 import type { Effect, EntryId } from "../../../raft/index.ts";
 import { isTimePeriod, stampBlock } from "../../../storage/log/log-tail.ts";
+import type { RollSettings } from "../../../storage/types.ts";
 import { withLongerSegments } from "../checkpoints/large-state.ts";
 import { settingsInForce } from "../settings-in-force.ts";
 import type { LeaderKey } from "../features/encryption/leader-key.ts";
@@ -44,7 +45,7 @@ export class Stamper {
     const accepted = source === "proposals" ? group.slice(0, count) : [this.#coresEntry(source)];
     const frames = stampBlock(
       this.#context.log.tail,
-      withLongerSegments(settingsInForce(this.#context), this.#context.state),
+      this.#rollSettings(),
       last.term,
       this.#stampMs(accepted, last),
       accepted,
@@ -64,6 +65,13 @@ export class Stamper {
     }
 
     return frames;
+  }
+
+  #rollSettings(): RollSettings {
+    const { options, state } = this.#context;
+    const settings = withLongerSegments(settingsInForce(this.#context), state);
+    const indexBytes = options.indexSizeMaxBytes;
+    return indexBytes === undefined ? settings : { ...settings, indexBytes };
   }
 
   #coresEntry(source: "noop" | "endOfChange" | "leader"): ProposedEntry {

@@ -268,6 +268,10 @@ export class MaintenanceCommands implements MaintenanceApi {
   }
 
   #statusInput(): RetentionStatusInput {
-    return { ...this.#truncation.retentionInput(), plan: this.#truncation.plan() };
+    return {
+      ...this.#truncation.retentionInput(),
+      plan: this.#truncation.plan(),
+      checkIntervalMs: this.#context.options.retentionCheckIntervalMs,
+    };
   }
 }

@@ -1,7 +1,7 @@
 import { compacts, deletes, segmentLimit } from "../../../statemachine/settings.ts";
 import { type OffsetRange, rangeText } from "../../../storage/log-layout.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
-import { ageText } from "../../../common/text/quantity.ts";
+import { ageText, formatDuration } from "../../../common/text/quantity.ts";
 import { sizeText } from "../../../common/text/event-text.ts";
 import {
   type VisibilityCheck,
@@ -29,6 +29,8 @@ import {
 /** Everything that can keep a segment from being deleted. */
 export interface RetentionStatusInput extends RetentionInput {
   readonly plan: DeletionPlan;
+  /** The least time between two deletions by retention. */
+  readonly checkIntervalMs?: number | undefined;
   /** Why this node has not compacted what the snapshot covers, and what the operator can do. */
   readonly whyNotCompacted?: string | undefined;
 }
@@ -51,7 +53,9 @@ export function retentionStatusOf(
     const [reason, explanation] = why(input, survey, segment);
     const isUnprocessed = reaches(segment, survey.unprocessed);
     const waits =
-      reaches(segment, survey.job) || (isUnprocessed && input.settings.retentionKeepUnprocessed);
+      (reason === "retained" && survey.expiredAt.has(segment)) ||
+      reaches(segment, survey.job) ||
+      (isUnprocessed && input.settings.retentionKeepUnprocessed);
     return {
       segment,
       reason,
@@ -171,12 +175,21 @@ function why(input: RetentionStatusInput, survey: Survey, segment: SegmentStatus
 
   const { decision, expiredAt } = survey;
   const at = expiredAt.get(segment) ?? -1;
-  if (at >= 0 && at < decision.goes) return whyExpired(decision.expired[at]?.why);
+  if (at >= 0 && at < decision.goes) return whyDue(input, decision.expired[at]?.why);
   if (at >= 0) return heldBack(input, decision);
 
   if (survey.awaited.has(segment)) return survey.whyAwaited(segment);
   if (compacted) return ["compacted", "a compaction wrote it; it may still hold replaced records"];
   return stays(input, survey, segment);
+}
+
+function whyDue({ checkIntervalMs = 0 }: RetentionStatusInput, limit: string | undefined): Why {
+  if (checkIntervalMs === 0 || limit === "trimmed") return whyExpired(limit);
+  const interval = `log.retention.check.interval.ms is ${formatDuration(checkIntervalMs)}`;
+  return [
+    "retained",
+    `${limit} no longer keeps it, so it goes with the next deletion; ${interval}`,
+  ];
 }
 
 function whyExpired(limit: string | undefined): Why {

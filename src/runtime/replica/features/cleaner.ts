@@ -56,8 +56,8 @@ export class Cleaner {
       passAgain: () => task.wake(),
       waitingBytes: () => this.#waitingBytes(),
     });
-    this.#compressor =
-      context.options.compressionType === "deflate" ? new Compressor(context) : undefined;
+    const { compressionType = "none" } = context.options;
+    this.#compressor = compressionType === "none" ? undefined : new Compressor(context);
   }
 
   /** Whether a compacted file has only records below the log start. */

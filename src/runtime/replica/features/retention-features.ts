@@ -16,6 +16,7 @@ import {
 } from "../truncation/retention.ts";
 import type { Rolls } from "../truncation/rolls.ts";
 import type { Purges } from "./compaction/purges.ts";
+import { DeletionInterval } from "./deletion-interval.ts";
 import { ConsumerMonitor } from "./holds/consumer-monitor.ts";
 import type { Unprocessed } from "./holds/consumers.ts";
 import { HeldSegments } from "./holds/held-segments.ts";
@@ -49,6 +50,7 @@ interface Parts {
 export class RetentionFeatures {
   readonly overdue: OverdueRecords;
   readonly #held: HeldSegments;
+  readonly #interval: DeletionInterval;
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   readonly #consumers: StoredConsumers;
@@ -75,6 +77,7 @@ export class RetentionFeatures {
     this.#stoppedState = stoppedState;
     this.#tier = tier;
     this.#held = new HeldSegments(context);
+    this.#interval = new DeletionInterval(context);
     this.overdue = new OverdueRecords(context, proposals);
   }
 
@@ -117,22 +120,23 @@ export class RetentionFeatures {
     };
   }
 
-  /** Adapts the decision to a program's state, to large states and to purges. */
+  /** Adapts the decision to a program's state, to the interval, to large states and to purges. */
   adapt(input: RetentionInput, decision: RetentionDecision): Partial<RetentionDecision> {
     this.#held.note(decision);
     // Another node may be able to read the log that is waited for.
     const isBlind = decision.awaited.length > 0 && awaitedJob(input)?.by === "unknown";
-    if (isBlind) this.#consumers.needsAllLogs();
+    if (isBlind) this.#consumers.needsLogs(this.#watch.awaitedLogs());
 
     const deletes = decision.trim !== undefined || decision.snapshot !== undefined;
     const isUnchecked = deletes && deletesRecords(input.settings);
     if (isUnchecked && !this.#stoppedState.allowsDeletion()) return {};
 
+    const due = this.#interval.apply(input, decision);
     const active = input.segments.at(-1);
     const mayRoll = active && isWorthCheckpoint(this.#context.state, active, input.nowMs);
-    const roll = mayRoll ? decision.roll : undefined;
-    const snapshot = this.#purges.reserves(decision.snapshot ?? 0) ? undefined : decision.snapshot;
-    const trim = decision.trim ?? this.#emptyTrim(snapshot ?? input.snapshotMark.index);
+    const roll = mayRoll ? due.roll : undefined;
+    const snapshot = this.#purges.reserves(due.snapshot ?? 0) ? undefined : due.snapshot;
+    const trim = due.trim ?? this.#emptyTrim(snapshot ?? input.snapshotMark.index);
 
     return { roll, snapshot, trim };
   }
@@ -164,6 +168,7 @@ export class RetentionFeatures {
     const settings = settingsInForce(this.#context);
     return (
       this.#held.areAny ||
+      this.#interval.endsSoon ||
       hasHolds(state.holds) ||
       settings.remoteStorageEnable ||
       shortestLimitMs(settings) < LONG_LIMIT_MS
@@ -180,6 +185,7 @@ export class RetentionFeatures {
   /** Fails the waiting commands after this node has lost the leadership. */
   steppedDown(): void {
     this.#held.forget();
+    this.#interval.steppedDown();
     this.#rolls.abandon(this.#context.leader.lost());
   }
 

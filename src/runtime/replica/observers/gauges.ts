@@ -257,6 +257,11 @@ function addActivityGauges(
     of.lagMs === undefined ? undefined : of.lagMs / 1000,
   );
   add(
+    "group_stalled_seconds",
+    "How long a group with a member has not moved while records wait, or 0 below ten seconds",
+    (of) => (of.stalledMs ?? 0) / 1000,
+  );
+  add(
     "group_unattended",
     "1 if a group has no member, and has let records wait for a minute without a commit",
     (of) => Number(of.unattended),

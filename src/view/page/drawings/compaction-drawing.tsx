@@ -41,7 +41,7 @@ export function Compactions({ viewer, node }: ToolProps) {
   return (
     <>
       <nav aria-label="Compactions">
-        <button type="button" disabled={at === 0} onClick={() => choose(at - 1)}>
+        <button type="button" data-steps disabled={at === 0} onClick={() => choose(at - 1)}>
           Earlier
         </button>
         <span>
@@ -49,6 +49,7 @@ export function Compactions({ viewer, node }: ToolProps) {
         </span>
         <button
           type="button"
+          data-steps
           disabled={at === all.length - 1}
           onClick={() => choose(at + 2 === all.length ? undefined : at + 1)}
         >

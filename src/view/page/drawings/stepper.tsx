@@ -79,6 +79,7 @@ export function Stepper({ steps, children }: Props) {
       type="button"
       aria-label={label}
       title={label}
+      data-steps
       disabled={to < 0 || to >= count}
       onClick={() => go(to)}
     >

@@ -58,6 +58,11 @@ export const NODE_COLUMNS: Columns<NodeRow> = [
   numbers("disk size", "The size of that file system", (row) => row.totalBytes, sizeText),
 ];
 
+function stalled<R extends GroupRow | QueueRow>(help: string): Columns<R>[number] {
+  const secondsOf = (row: R) => row.stalledSeconds || undefined;
+  return numbers("stalled", help, secondsOf, (seconds) => elapsedText(seconds * 1000));
+}
+
 export function groupColumns(show: ShowLog): Columns<Joined<GroupRow>> {
   const nameOf = ({ name, isOfKafka }: GroupRow) => (
     <>
@@ -74,6 +79,7 @@ export function groupColumns(show: ShowLog): Columns<Joined<GroupRow>> {
       (row) => row.lagSeconds || undefined,
       (seconds) => elapsedText(seconds * 1000),
     ),
+    stalled("How long it has not moved, although it has a member and records wait"),
     numbers("members", "Members that are connected", (row) => row.members),
     numbers("lost", "Records that were deleted before it read them", (row) => row.lost),
   ];
@@ -89,6 +95,7 @@ export function queueColumns(show: ShowLog, showJobs: (row: QueueRow) => void): 
     { header: "queue", cell: link },
     { header: "log", cell: ({ log }) => logLink(log, show) },
     numbers("lag", "Jobs that are not closed", (row) => row.lag),
+    stalled("How long a due job has waited behind jobs that do not end"),
     numbers("workers", "Workers that are connected", (row) => row.workers),
     numbers("parked", "Jobs that wait for an operator", (row) => row.parked),
     numbers("dead", "Jobs that became dead letters", (row) => row.dead),

@@ -43,6 +43,7 @@ export function joinedGroups(groups: readonly GroupRow[]): readonly Joined<Group
     ...joined(rows),
     lag: sum(rows.map((row) => row.lag)),
     lagSeconds: largest(rows.map((row) => row.lagSeconds)),
+    stalledSeconds: largest(rows.map((row) => row.stalledSeconds)),
     members: largest(rows.map((row) => row.members)),
     lost: sum(rows.map((row) => row.lost)),
   }));

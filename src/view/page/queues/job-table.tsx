@@ -1,4 +1,5 @@
 import { offsetText } from "../../numbers.ts";
+import { localTimeText } from "../local-time.ts";
 import type { JobRow, QueueChange } from "../../../common/scene/queue-page.ts";
 
 interface Props {
@@ -6,9 +7,6 @@ interface Props {
   /** Performs the action of a button. Undefined if the page is read-only. */
   readonly act: ((change: QueueChange) => void) | undefined;
 }
-
-/** The Swedish locale is used because it formats local time as `2026-01-31 12:00:00`. */
-const TIME = new Intl.DateTimeFormat("sv", { dateStyle: "short", timeStyle: "medium" });
 
 export function JobTable({ jobs, act }: Props) {
   if (jobs.length === 0) return <p class="quiet">There are no such open jobs.</p>;
@@ -37,7 +35,7 @@ export function JobTable({ jobs, act }: Props) {
               <td>
                 {state}{" "}
                 <small>
-                  {state === "delayed" ? "until" : "since"} {TIME.format(timestamp)}
+                  {state === "delayed" ? "until" : "since"} {localTimeText(timestamp)}
                 </small>
                 {worker !== undefined && <p class="quiet text">on {worker}</p>}
               </td>

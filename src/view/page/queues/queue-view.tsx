@@ -1,4 +1,4 @@
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { DEFAULT_LOG_NAME } from "../../../common/log-id.ts";
 import {
   JOB_FILTERS,
@@ -46,6 +46,13 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
   const [outcome, setOutcome] = useState<Answer<string>>({});
   const { value: page, error } = useQueuePage(source, queue, listing);
 
+  // The button of a change stays until the list shows its effect. If the nodes are slow, the user
+  // may click it again, and the second request would fail.
+  const [asked] = useState(() => new Map<string, "underWay" | "done">());
+  useLayoutEffect(() => {
+    for (const [what, state] of asked) if (state === "done") asked.delete(what);
+  }, [page]);
+
   const failure = error !== undefined && (
     <p role="alert" class="failure">
       {page === undefined ? "The queues cannot be listed" : "This list may be out of date"}: {error}
@@ -56,15 +63,19 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
   const { mayChange, queues, shown } = page;
   const send = async ({ id, name }: ShownQueue, change: QueueChange): Promise<void> => {
     const what = `${change.verb} ${targetOf(change, name)}`;
+    if (asked.has(what)) return;
     if (change.verb === "drop" && !confirm(`Really ${what}? A dropped job never runs again.`)) {
       return;
     }
 
+    asked.set(what, "underWay");
     setOutcome({ value: `Asking the nodes to ${what} …` });
     try {
       await source.changeQueue({ ...change, queue: id });
+      asked.set(what, "done");
       setOutcome({ value: `Done: ${what}.` });
     } catch (thrown) {
+      asked.delete(what);
       setOutcome({ error: `The request to ${what} has failed: ${failureOf(thrown)}` });
     }
 
@@ -245,6 +256,7 @@ function Pages({ listing: { filter, starts }, next = 0, list }: PagesProps) {
       <span class="pages">
         <button
           type="button"
+          data-steps
           disabled={starts.length === 0}
           onClick={() => list({ filter, starts: starts.slice(0, -1) })}
         >
@@ -253,6 +265,7 @@ function Pages({ listing: { filter, starts }, next = 0, list }: PagesProps) {
         page {starts.length + 1}{" "}
         <button
           type="button"
+          data-steps
           disabled={next <= (starts.at(-1) ?? 0)}
           onClick={() => list({ filter, starts: [...starts, next] })}
         >

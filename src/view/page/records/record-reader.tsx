@@ -105,7 +105,7 @@ function Pages({ viewer, node, place, show, load }: PagesProps) {
   const { logStartOffset: start, highWatermark: end, from, nextOffset, records } = page;
   const hold = () => isFollowing && show({ before: nextOffset });
   const button = (label: string, isOn: boolean, to: Place) => (
-    <button type="button" disabled={!isOn} onClick={() => show(to)}>
+    <button type="button" data-steps disabled={!isOn} onClick={() => show(to)}>
       {label}
     </button>
   );

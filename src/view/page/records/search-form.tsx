@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import type { Query } from "../../../common/scene/scene.ts";
-import { type Bound, boundIn } from "../../record-place.ts";
+import { type Bound, boundIn, placeMistake } from "../../record-place.ts";
 import { visible } from "../../value-formats.ts";
 
 /** The values of the search form. */
@@ -59,7 +59,7 @@ export function SearchForm({ submit, children }: Props) {
       </form>
       {mistake !== undefined && (
         <p role="alert" class="failure">
-          "{visible(mistake)}" is neither an offset nor a time: write 1500, or 2026-03-01 14:30
+          {placeMistake(visible(mistake), "either")}
         </p>
       )}
     </>

@@ -1,6 +1,4 @@
 import { setImmediate } from "node:timers/promises";
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
@@ -86,14 +84,12 @@ function stampWithBatch(queue: AppendQueue, index: number): WeakRef<Uint8Array> 
 
 describe("the memory of the append queue", () => {
   it("does not keep a batch once its append is acknowledged", async () => {
-    setFlagsFromString("--expose-gc");
-    const collectGarbage = runInNewContext("gc") as () => void;
     const queue = new AppendQueue(1000);
     const [settled, waiting] = [1, 2].map((index) => stampWithBatch(queue, index));
     queue.acknowledge(LogIndex(1), TERM);
     // Until the end of a task, V8 keeps what a new WeakRef refers to.
     await setImmediate();
-    collectGarbage();
+    gc?.();
     expect(settled?.deref()).toBeUndefined();
     expect(waiting?.deref()).toBeDefined();
     expect(queue.waiting).toBe(1);

@@ -136,3 +136,20 @@ describe("compaction.window.ms", () => {
     expect(await offsetsOf(cluster)).toEqual(cluster.nodes.map(() => [2, 5, 8, 9, 10, 11]));
   });
 });
+
+describe("log.index.size.max.bytes", () => {
+  it("ends a segment before its index passes that size, on all nodes", async () => {
+    // The header and each entry have 48 bytes.
+    const cluster = await SmallCluster.started(1, {}, { ...LARGE, indexSizeMaxBytes: 11 * 48 });
+
+    await cluster.fill(35);
+    await cluster.agreed();
+
+    for (const log of cluster.openLogs) {
+      const sealed = log.status().segments.slice(0, -1);
+      expect(sealed.map(({ firstIndex, lastIndex }) => lastIndex - firstIndex + 1)).toEqual([
+        10, 10, 10,
+      ]);
+    }
+  });
+});

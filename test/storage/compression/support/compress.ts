@@ -4,6 +4,7 @@ import {
   compressFile,
   type CompressionResult,
 } from "../../../../src/storage/compaction/compress.ts";
+import type { CodecName } from "../../../../src/storage/compression/codecs.ts";
 import { deflateName } from "../../../../src/storage/compression/compressed-file.ts";
 import { inflatingFileSystem } from "../../../../src/storage/compression/inflating-file-system.ts";
 import type { File, FileSystem } from "../../../../src/storage/disk/file-system.ts";
@@ -31,16 +32,24 @@ export async function sealedSegment(): Promise<{
 export function compress(
   fileSystem: FileSystem,
   path: string,
-  { blockBytes = BLOCK_BYTES, signal }: { blockBytes?: number; signal?: AbortSignal } = {},
+  {
+    blockBytes = BLOCK_BYTES,
+    codec = "deflate",
+    signal,
+  }: { blockBytes?: number; codec?: CodecName; signal?: AbortSignal } = {},
 ): Promise<CompressionResult> {
-  const task = { path, blockBytes, keepFreeBytes: 5000, bytesPerSecond: 0 };
+  const task = { path, codec, blockBytes, keepFreeBytes: 5000, bytesPerSecond: 0 };
   return compressFile(task, { fileSystem, pause: undefined }, signal);
 }
 
 /** Compresses the file at `path`, which is not open anywhere. */
-export async function compressOffline(disk: SimDisk, path: string): Promise<void> {
+export async function compressOffline(
+  disk: SimDisk,
+  path: string,
+  codec: CodecName = "deflate",
+): Promise<void> {
   const mount = inflatingFileSystem(disk.mount());
-  const result = await compress(mount, path);
+  const result = await compress(mount, path, { codec });
   if (result.kind !== "done") throw new Error(`${path} is ${result.kind}`);
   await mount.rename(deflateName(path), path);
   await mount.syncDirectory(path.slice(0, path.lastIndexOf("/")));

@@ -107,7 +107,8 @@ export class Compactor {
     if (last === undefined) return undefined;
 
     // The order is fixed now, because entries that are applied later may move the snapshot.
-    const order = { ...orderOf(state, settings, compacted.upTo.index), logId: logRef.id };
+    const logId = logRef.cipherId ?? logRef.id;
+    const order = { ...orderOf(state, settings, compacted.upTo.index), logId };
     return { order, segments, last };
   }
 

@@ -130,10 +130,11 @@ export class Purges {
     const { purge, settings } = state;
     if (settings?.maxCompactionLagMs === undefined) return false;
     const dueMs = purgeDueMs(settings, state, log.segments());
-    if (dueMs === undefined) return false;
+    // If a guest's downtime is only a wrong clock, a purge after it would drop young tombstones.
+    if (dueMs === undefined || time.unconfirmedDowntime(log.tail.timestamp)) return false;
 
-    // Use the leader's time even if no majority has confirmed it, because an early purge is
-    // harmless.
+    // Otherwise the leader's time counts even if no majority has confirmed it, because an early
+    // purge is harmless.
     const atMs = clock.nowMs() + dueMs - time.nowMs(log.tail.timestamp);
     const plan = this.#plan;
     const isKept = plan?.settings === settings && plan.purge === purge && plan.atMs < atMs;

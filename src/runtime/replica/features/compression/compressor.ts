@@ -1,5 +1,8 @@
 import type { LogIndex } from "../../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
+import { isDefaultLog } from "../../../../common/log-id.ts";
 import type { CompressionResult } from "../../../../storage/compaction/compress.ts";
+import type { CodecName } from "../../../../storage/compression/codecs.ts";
 import { DEFAULT_BLOCK_BYTES } from "../../../../storage/compression/compressed-file.ts";
 import { join, LOG_DIRECTORY, SNAPSHOT_DIRECTORY } from "../../../../storage/disk/layout.ts";
 import { DEFAULT_SPACE_MARKS } from "../../../../storage/disk/reserve.ts";
@@ -8,7 +11,17 @@ import type { ReplicaContext } from "../../replica-context.ts";
 
 type Context = Pick<
   ReplicaContext,
-  "compacted" | "compactionWorkers" | "isGuest" | "log" | "options" | "tracer"
+  | "compacted"
+  | "compactionWorkers"
+  | "isGuest"
+  | "log"
+  | "logRef"
+  | "options"
+  | "replay"
+  | "state"
+  | "tracer"
+  | "validation"
+  | "warn"
 >;
 
 /** The segments that will soon be deleted or rewritten, and so are not worth compressing. */
@@ -36,6 +49,7 @@ export class Compressor {
   readonly #context: Context;
   /** The files that are corrupt or do not shrink. They are not tried again until the next start. */
   readonly #refused = new Set<string>();
+  #hasWarned = false;
 
   constructor(context: Context) {
     this.#context = context;
@@ -48,6 +62,8 @@ export class Compressor {
    */
   async run(leaving: ExpiringSegments, signal: AbortSignal): Promise<boolean> {
     const { cleanerThreads = 1, cleanerBytesPerSecond = 0 } = this.#context.options;
+    this.#warnOfUpgrade();
+
     const cold = [...this.#coldFiles(), ...this.#coldSegments(leaving)];
     const chosen = cold.filter(({ file }) => !this.#refused.has(file)).slice(0, cleanerThreads);
     const bytesPerSecond = Math.ceil(cleanerBytesPerSecond / Math.max(1, chosen.length));
@@ -63,6 +79,30 @@ export class Compressor {
       room &&= one.value !== "noRoom";
     }
     return room && chosen.length > 0;
+  }
+
+  /** Whether a member may still run, or go back to, a release that cannot read lz4. */
+  get #waitsForUpgrade(): boolean {
+    const { options, state, validation } = this.#context;
+    // During a replay, only the disk knows the version that the log has reached.
+    const version = Math.max(state.clusterVersion, validation.clusterVersion);
+    return options.compressionType === "lz4" && version < SINCE_VERSION.lz4;
+  }
+
+  get #codec(): CodecName {
+    return this.#context.options.compressionType === "lz4" && !this.#waitsForUpgrade
+      ? "lz4"
+      : "deflate";
+  }
+
+  #warnOfUpgrade(): void {
+    const { isGuest, logRef, replay, warn } = this.#context;
+    const isDue = this.#waitsForUpgrade && replay.isOver && isDefaultLog(logRef);
+    if (!isDue || this.#hasWarned) return;
+
+    this.#hasWarned = true;
+    const upgrade = isGuest === true ? "admin.upgrade()" : "`balsa upgrade`";
+    warn?.(`compression with lz4 waits for ${upgrade}; until then, this node uses deflate`);
   }
 
   #coldFiles(): readonly Candidate[] {
@@ -112,6 +152,7 @@ export class Compressor {
     const { space = DEFAULT_SPACE_MARKS, compressionBlockBytes = DEFAULT_BLOCK_BYTES } = options;
     const task = {
       path: join(directory, file),
+      codec: this.#codec,
       blockBytes: compressionBlockBytes,
       keepFreeBytes: space.lowBytes + space.reserveBytes,
       bytesPerSecond,

@@ -1,6 +1,7 @@
 import type { Offset } from "../../../../common/brand.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { KAFKA_PRODUCER_IDLE_MS, MAX_RECEIVED_NUMBER } from "../../../../common/limits.ts";
+import { otherSource } from "../../../../common/log-errors.ts";
 import { nameInCommand } from "../../../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../../../common/log-id.ts";
 import type { Pace } from "../../../../common/pace.ts";
@@ -19,6 +20,7 @@ import {
   type SourceId,
 } from "../../../../statemachine/cursors.ts";
 import { backlogOf, liveCount, type ReadRange } from "../../../../answers/group-position.ts";
+import { stalledMsOf } from "../../../../answers/stalls.ts";
 import { needsHold, type StoredConsumers } from "../holds/stored-consumers.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
@@ -34,6 +36,7 @@ import type {
   StampedCursor,
 } from "./cursors-api.ts";
 import { plainName, storedName } from "../encryption/stored-texts.ts";
+import { Attendance, UNATTENDED_AFTER_MS } from "./attendance.ts";
 import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
@@ -41,11 +44,13 @@ import { LagTimestamps } from "./lag-timestamps.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
 import { CursorChanges } from "./cursor-changes.ts";
 
-/**
- * A group with unread records is reported as unattended after this long without a member. A
- * consumer that is only restarting, or looking for a new leader, is back sooner.
- */
-const UNATTENDED_AFTER_MS = 60_000;
+interface Presence {
+  readonly members: readonly GroupMemberInfo[];
+  /** Whether a member is alive. */
+  readonly isPresent: boolean;
+  /** How long this leader has seen the group with a member, or 0 if it has none. */
+  readonly attendedMs: number;
+}
 
 /**
  * Changes cursors, which are named producers and consumer groups. Every change is an entry of the
@@ -59,6 +64,7 @@ export class Cursors implements CursorsApi {
   readonly #gate: ReadGate;
   readonly #consumers: StoredConsumers;
   readonly #groups = new Map<string, GroupCoordinator>();
+  readonly #attendance = new Attendance();
   readonly #unread: LagTimestamps;
   /** A cache of decrypted names. Lists and metrics would otherwise decrypt thousands each time. */
   readonly #plainNames = new WeakMap<Cursor, string | undefined>();
@@ -189,10 +195,14 @@ export class Cursors implements CursorsApi {
       this.#groups.get(name) ?? new GroupCoordinator(this.#context, this, name, inheritedMs);
     this.#groups.set(name, group);
 
+    const { clock } = this.#context;
+    this.#attendance.joined(name, clock.nowMs());
     const place = group.join(member);
     const leave = (isBroken?: boolean): void => {
       place.leave(isBroken);
-      if (group.empty && this.#groups.get(name) === group) this.#groups.delete(name);
+      if (this.#groups.get(name) !== group) return;
+      if (!group.hasConnected) this.#attendance.left(name, clock.nowMs());
+      if (group.empty) this.#groups.delete(name);
     };
     return { ...place, leave };
   }
@@ -212,6 +222,7 @@ export class Cursors implements CursorsApi {
     }
     for (const group of this.#groups.values()) group.end(this.#context.leader.refusal());
     this.#groups.clear();
+    this.#attendance.clear();
   }
 
   all(): readonly CursorStatus[] {
@@ -247,7 +258,7 @@ export class Cursors implements CursorsApi {
     const group = this.#context.state.cursors.get(id);
     if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
 
-    const { isPresent, members } = this.#membersOf(group);
+    const { attendedMs, isPresent, members } = this.#membersOf(group);
     // `stopped` is set if the log has lost records that the group had read, as in a restore from a
     // backup. The group's position is then invalid, so no lag can be computed.
     if (group.stopped === true) return { members, unattended: false };
@@ -261,37 +272,43 @@ export class Cursors implements CursorsApi {
     // A recent offset commit also counts as activity, because a Kafka consumer can read without
     // joining the group.
     const idleMs = Math.min(nowMs - group.usedMs, lagMs ?? Number.POSITIVE_INFINITY);
-    return { members, lagMs, unattended: !isPresent && idleMs >= UNATTENDED_AFTER_MS };
+    const unattended = !isPresent && idleMs >= UNATTENDED_AFTER_MS;
+
+    const unmovedMs = nowMs - this.#context.state.cursors.movedMs(group);
+    const stalledMs = unattended ? undefined : stalledMsOf(unmovedMs, lagMs ?? 0, attendedMs);
+    return { members, lagMs, unattended, ...(stalledMs !== undefined && { stalledMs }) };
   }
 
   /**
-   * Returns the members of a consumer group, and whether any is alive. A Kafka group has one
-   * `Cursor` for each partition. For such a cursor, only the members that subscribe to the
-   * partition's topic are listed.
+   * Returns the members of a consumer group. A Kafka group has one `Cursor` for each partition. For
+   * such a cursor, only the members that subscribe to the partition's topic are listed.
    */
-  #membersOf(group: Cursor): { members: readonly GroupMemberInfo[]; isPresent: boolean } {
+  #membersOf(group: Cursor): Presence {
+    const nowMs = this.#context.clock.nowMs();
     const groupName = this.#nameOf(group) ?? "";
     if (group.kind === "group") {
       const members = this.#groups.get(groupName)?.members() ?? [];
-      return { members, isPresent: liveCount(members) > 0 };
+      const attendedMs = nowMs - (this.#attendance.sinceMs(groupName, nowMs) ?? nowMs);
+      return { members, isPresent: liveCount(members) > 0, attendedMs };
     }
 
     const all = this.kafkaGroups.membersOf(groupName);
-    if (all.length === 0) return { members: [], isPresent: false };
+    if (all.length === 0) return { members: [], isPresent: false, attendedMs: 0 };
 
     const { logs } = this.#context.state.catalogue;
     const { topic } = partitionOf((logs.find(({ id }) => id === group.source) ?? DEFAULT_LOG).name);
-    const members = all
-      .filter(({ topics }) => topics.includes(topic))
-      .map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
+    const subscribed = all.filter(({ topics }) => topics.includes(topic));
+    const members = subscribed.map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
+    const attendedMs = nowMs - Math.min(nowMs, ...subscribed.map(({ joinedMs }) => joinedMs));
     // The group has members, so it counts as present even if none of them subscribes to this topic.
-    return { members, isPresent: true };
+    return { members, isPresent: true, attendedMs };
   }
 
   #endGroup(name: string, why: string): void {
     const hint = "join again";
     this.#groups.get(name)?.end(new LogError("PRODUCER_FENCED", why, { hint }));
     this.#groups.delete(name);
+    this.#attendance.left(name, this.#context.clock.nowMs());
   }
 
   #statusOf(cursor: Cursor): CursorStatus {
@@ -355,10 +372,7 @@ function checkSource(
   known: Pick<Cursor, "source"> | undefined,
   source: SourceId | undefined,
 ): void {
-  if (known === undefined || known.source === source) return;
-  throw new LogError("INVALID_ARGUMENT", `the group ${name} has another source`, {
-    hint: "`balsa group list` shows it: give that source, or choose another name for the group",
-  });
+  if (known !== undefined && known.source !== source) throw otherSource(name);
 }
 
 function stopped(name: string, next: number): LogError {

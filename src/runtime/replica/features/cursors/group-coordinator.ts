@@ -60,6 +60,10 @@ export class GroupCoordinator {
     return this.#leases.length === 0;
   }
 
+  get hasConnected(): boolean {
+    return this.#leases.some(({ isDisconnected }) => isDisconnected !== true);
+  }
+
   get firstMember(): GroupMember | undefined {
     return this.#leases[0]?.member;
   }

@@ -91,6 +91,8 @@ export interface KafkaMember {
   readonly name: string;
   /** The names of the topics to which the member subscribes. */
   readonly topics: readonly string[];
+  /** The monotonic time at which this coordinator first knew the member. */
+  readonly joinedMs: number;
 }
 
 export interface KafkaMemberships {

@@ -153,7 +153,7 @@ export function needKeys(
 }
 
 /** Returns the keys of the records from offset `first` up to, but not including, `next`. */
-function keysBetween(
+export function keysBetween(
   keys: readonly KeyInForce[],
   first: number,
   next: number,

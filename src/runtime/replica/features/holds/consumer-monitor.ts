@@ -6,7 +6,12 @@ import {
   findLog,
   hasDeleted,
 } from "../../../../statemachine/catalogue.ts";
-import type { ConsumerLog, ConsumerLogs, HoldControl } from "../../../../statemachine/holds.ts";
+import {
+  type ConsumerLog,
+  type ConsumerLogs,
+  type HoldControl,
+  queueLogsOf,
+} from "../../../../statemachine/holds.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { Consumer, Unprocessed } from "./consumers.ts";
 
@@ -21,6 +26,11 @@ const REVIEW_EVERY_MS = 10_000;
  * `retention.keep.unprocessed`, the node waits at most this long for that replay.
  */
 const REPLAY_MS = 30_000;
+/**
+ * A queue that is created just before its source reaches cluster version 14 takes no hold. So an
+ * incomplete list of queue logs is completed only after this time, when all copies show that queue.
+ */
+const SETTLE_MS = 5000;
 
 /**
  * Finds the consumers of this log: the queues and groups that read it. A consumer's state may be
@@ -40,6 +50,8 @@ export class ConsumerMonitor {
   #search: { readonly after: ConsumerLogs; readonly logs: readonly ConsumerLog[] } | undefined;
   #isSearching = false;
   #reviewAtMs = 0;
+  /** The time at which this node first found the list of queue logs incomplete. */
+  #incompleteSinceMs: number | undefined;
 
   constructor(context: ReplicaContext) {
     this.#context = context;
@@ -69,24 +81,33 @@ export class ConsumerMonitor {
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }
 
-  /**
-   * Returns the oldest job that has yet to run, or undefined if no queue reads this log. A queue is
-   * created without a hold, so a copy of any log that is behind may lack one.
-   */
+  /** Returns the oldest job that has yet to run, or undefined if no queue reads this log. */
   oldestJob(): Unprocessed | undefined {
-    const { logRef, neighbour, state } = this.#context;
-    const start = state.logStartOffset;
-    const ids = this.#logIds([]);
-    if (ids.some((id) => id !== logRef.id && neighbour(id)?.isCurrent !== true)) {
-      return { offset: start, by: "unknown" };
-    }
+    const start = this.#context.state.logStartOffset;
+    if (this.awaitedLogs().length > 0) return { offset: start, by: "unknown" };
 
     let oldest: Unprocessed | undefined;
-    for (const by of ids.flatMap((id) => this.#consumersIn(id))) {
+    for (const by of this.#logIds(queueLogsOf(this.#context.state)?.logs ?? []).flatMap((id) =>
+      this.#consumersIn(id),
+    )) {
       const offset = Math.max(start, by.oldestJobToRun?.() ?? Number.POSITIVE_INFINITY);
       if (offset < (oldest?.offset ?? Number.POSITIVE_INFINITY)) oldest = { offset, by };
     }
     return oldest;
+  }
+
+  /**
+   * Returns the other logs that may store a queue which reads this log, and whose copies on this
+   * node may not show it. Without a complete list, any log may store one.
+   */
+  awaitedLogs(): readonly LogId[] {
+    const { neighbour, state } = this.#context;
+    const { complete = false, logs = [] } = queueLogsOf(state) ?? {};
+    return this.#otherIds(logs).filter((id) => {
+      const index = indexIn(logs, id);
+      if (complete && index === 0) return false;
+      return this.#isBehind({ id, index }) || neighbour(id)?.isCurrent !== true;
+    });
   }
 
   /**
@@ -95,41 +116,79 @@ export class ConsumerMonitor {
    * log to stop retention (a *hold*), the entry also confirms that request.
    */
   review(): readonly HoldControl[] {
-    const { clock, state } = this.#context;
+    const { state } = this.#context;
     const { consumerLogs: known } = state.holds;
-    if (known === undefined) return [];
+    if (known === undefined) return this.#reviewQueueLogs();
 
     const found = this.#search?.after === known ? this.#search.logs : undefined;
     const complete = known.complete || found !== undefined;
     if (!complete && !this.#isSearching) void this.#searchLogs(known);
 
-    const isUrgent = found !== undefined || this.#hasNewHold(known);
-    if (!isUrgent && clock.nowMs() < this.#reviewAtMs) return [];
-    this.#reviewAtMs = clock.nowMs() + REVIEW_EVERY_MS;
+    const listed = found ?? known.logs;
+    const isUrgent = found !== undefined || this.#hasNewHold(known, this.#logIds(known.logs));
+    return this.#entryFor(known, isUrgent, () => {
+      return { complete, logs: this.#updated(listed, this.#logIds(listed), () => true) };
+    });
+  }
 
-    const logs = this.#updated(found ?? known.logs);
+  /** Does the same for a log that keeps only the list of the other logs with its queues. */
+  #reviewQueueLogs(): readonly HoldControl[] {
+    const known = queueLogsOf(this.#context.state);
+    if (known === undefined) return [];
+
+    const others = this.#otherIds(known.logs);
+    const completes = !known.complete && others.length > 0 && this.#knowsAllQueues();
+    return this.#entryFor(known, completes || this.#hasNewHold(known, others), () => ({
+      complete: known.complete || completes,
+      logs: this.#updated(known.logs, others, ({ kind }) => kind === "queue" || kind === "hold"),
+    }));
+  }
+
+  /** Whether an incomplete list can be completed now. Only `retention.ms` needs that. */
+  #knowsAllQueues(): boolean {
+    const { clock, state } = this.#context;
+    if (state.settings?.retentionMs === undefined) return false;
+    this.#incompleteSinceMs ??= clock.nowMs();
+    return clock.nowMs() >= this.#incompleteSinceMs + SETTLE_MS && this.awaitedLogs().length === 0;
+  }
+
+  /** Returns the entry that replaces the list, if that is urgent, or if a review finds a change. */
+  #entryFor(
+    known: ConsumerLogs,
+    isUrgent: boolean,
+    updated: () => ConsumerLogs,
+  ): readonly HoldControl[] {
+    const nowMs = this.#context.clock.nowMs();
+    if (!isUrgent && nowMs < this.#reviewAtMs) return [];
+    this.#reviewAtMs = nowMs + REVIEW_EVERY_MS;
+
+    const { complete, logs } = updated();
     const isSame =
       logs.length === known.logs.length && logs.every(({ id }) => indexIn(known.logs, id) > 0);
     return isUrgent || !isSame ? [{ control: "consumerLogs", complete, logs }] : [];
   }
 
-  #hasNewHold({ logs }: ConsumerLogs): boolean {
+  #hasNewHold({ logs }: ConsumerLogs, ids: readonly LogId[]): boolean {
     const { logRef, neighbour } = this.#context;
-    return this.#logIds(logs).some((id) => {
+    return ids.some((id) => {
       const { taken = [] } = neighbour(id)?.state.holds ?? {};
       return taken.some(({ index, source }) => source === logRef.id && index > indexIn(logs, id));
     });
   }
 
   /**
-   * Lists the logs that store consumers of this log. A log in `listed` stays in the list while this
-   * node's replica of it lags.
+   * Lists those of the logs `ids` that store a consumer of this log which `counts`. A log in
+   * `listed` stays in the list while this node's replica of it lags.
    */
-  #updated(listed: readonly ConsumerLog[]): readonly ConsumerLog[] {
-    return this.#logIds(listed).flatMap((id) => {
+  #updated(
+    listed: readonly ConsumerLog[],
+    ids: readonly LogId[],
+    counts: (consumer: Consumer) => boolean,
+  ): readonly ConsumerLog[] {
+    return ids.flatMap((id) => {
       const log = { id, index: indexIn(listed, id) };
       if (this.#isBehind(log)) return [log];
-      return this.#consumersIn(id).length > 0 ? [{ id, index: this.#appliedIndex(id) }] : [];
+      return this.#consumersIn(id).some(counts) ? [{ id, index: this.#appliedIndex(id) }] : [];
     });
   }
 
@@ -170,6 +229,10 @@ export class ConsumerMonitor {
   #logIds(listed: readonly ConsumerLog[]): readonly LogId[] {
     const others = listed.map(({ id }) => id).filter((id) => !isDeleted(this.#context, id));
     return [...new Set([...allLogIds(this.#context), this.#context.logRef.id, ...others])];
+  }
+
+  #otherIds(listed: readonly ConsumerLog[]): readonly LogId[] {
+    return this.#logIds(listed).filter((id) => id !== this.#context.logRef.id);
   }
 
   /**

@@ -9,7 +9,7 @@ export interface Consumer {
   readonly log: LogRef;
   /** The offset of the oldest record that the consumer has not processed. */
   readonly offset: number;
-  /** Returns the offset of a queue's oldest job that has yet to run. */
+  /** Returns the offset of the oldest job that has yet to run, for a queue and for a hold. */
   readonly oldestJobToRun?: () => number;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;

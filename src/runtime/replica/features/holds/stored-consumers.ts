@@ -4,14 +4,14 @@ import { logsOfTopic } from "../../../../common/topics.ts";
 import { sleep } from "../../../../common/scope.ts";
 import { findLog } from "../../../../statemachine/catalogue.ts";
 import { type Cursor, isGroup, isObserver } from "../../../../statemachine/cursors.ts";
-import type { Hold, HoldControl } from "../../../../statemachine/holds.ts";
+import { type Hold, type HoldControl, queueLogsOf } from "../../../../statemachine/holds.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
 import { type Queue, stateOf } from "../../../../statemachine/queues.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { plainName, QueueTexts } from "../encryption/stored-texts.ts";
-import { allLogIds, isDeleted } from "./consumer-monitor.ts";
+import { isDeleted } from "./consumer-monitor.ts";
 import type { Consumer, SiblingLog } from "./consumers.ts";
 
 /** A log counts as unavailable if this node cannot catch up with it within this time. */
@@ -30,6 +30,8 @@ const POLL_MS = 10;
 interface Position {
   readonly source: LogId | undefined;
   readonly offset: number;
+  /** True for a new queue, which its source must know of whatever its settings are. */
+  readonly isOfQueue?: boolean;
 }
 
 export type WantedHold = Omit<Hold, "index">;
@@ -85,9 +87,9 @@ export class StoredConsumers implements SiblingLog {
     return leader.leaderId !== undefined && this.#listener.keepsUp();
   }
 
-  /** Makes this node avoid leading this log while it cannot read one of the others. */
-  needsAllLogs(): void {
-    for (const id of allLogIds(this.#context)) this.#listener.needsSource(id);
+  /** Makes this node avoid leading this log while it cannot read one of these logs. */
+  needsLogs(ids: readonly LogId[]): void {
+    for (const id of ids) this.#listener.needsSource(id);
   }
 
   holdTaken(): void {
@@ -133,7 +135,9 @@ export class StoredConsumers implements SiblingLog {
 
     const hold = state.holds.taken.find((one) => one.source === source);
     if (hold !== undefined) {
-      found.push({ kind: "hold", log, offset: hold.offset, name: () => undefined });
+      const { offset } = hold;
+      const oldestJobToRun = () => offset;
+      found.push({ kind: "hold", log, offset, oldestJobToRun, name: () => undefined });
     }
 
     return found;
@@ -207,15 +211,14 @@ export class StoredConsumers implements SiblingLog {
   /**
    * Stops retention from deleting the records at these positions, and meanwhile runs `change`. That
    * function creates a consumer or moves one back, and must propose its entry at once. It receives
-   * the log start offset of each position's log, or 0 if that log does not keep unprocessed
-   * records.
+   * the log start offset of each position's log, or 0 if that log needs no hold.
    */
   async whileHeld<T>(
     positions: readonly Position[],
     change: (starts: readonly number[]) => Promise<T>,
   ): Promise<T> {
     const { leader, logRef } = this.#context;
-    const holds = positions.map(({ offset, source = logRef.id }) => ({ offset, source }));
+    const holds = positions.map(({ source = logRef.id, ...rest }) => ({ ...rest, source }));
     if (holds.every(({ source }) => source === logRef.id && !this.#keepsUnprocessed(source))) {
       return change(holds.map(() => 0));
     }
@@ -280,14 +283,18 @@ export class StoredConsumers implements SiblingLog {
   /**
    * Asks retention to keep the records of the log `hold.source` from `hold.offset` on, by
    * committing an entry in this log. Waits until the source log's leader confirms the request, and
-   * returns the source log's start offset. Returns 0 if `retention.keep.unprocessed` is off in the
-   * source log.
+   * returns the source log's start offset. Returns 0 if the source log needs no hold.
    */
-  async #take(hold: WantedHold): Promise<number> {
+  async #take(hold: WantedHold & Position): Promise<number> {
     const { clock, logRef, neighbour, scheduler, stopped } = this.#context;
-    const { source } = hold;
-    if (source !== logRef.id) await this.#learnSettings(source);
-    if (!this.#keepsUnprocessed(source)) return 0;
+    const { isOfQueue = false, source } = hold;
+    const isOwn = source === logRef.id;
+    const listIn = (state: LogState) =>
+      state.holds.consumerLogs ?? (isOfQueue && !isOwn ? queueLogsOf(state) : undefined);
+
+    if (!isOwn) await this.#learnSettings(source);
+    const copy = neighbour(source);
+    if (copy === undefined || listIn(copy.state) === undefined) return 0;
 
     const offset = Math.min(hold.offset, ...this.#offsetsWanted(source));
     const { index } = await this.#proposals.appendMaintenance([
@@ -298,9 +305,9 @@ export class StoredConsumers implements SiblingLog {
     while (this.#proposals.open && clock.nowMs() < untilMs) {
       const state = neighbour(source)?.state;
       if (state === undefined) break;
-      const { consumerLogs } = state.holds;
-      if (consumerLogs === undefined) return 0;
-      if (consumerLogs.logs.some((log) => log.id === logRef.id && log.index >= index)) {
+      const list = listIn(state);
+      if (list === undefined) return 0;
+      if (list.logs.some((log) => log.id === logRef.id && log.index >= index)) {
         return state.logStartOffset;
       }
       await sleep(scheduler, POLL_MS, stopped);
@@ -337,6 +344,6 @@ function oldestToRun({ definition, jobs, next }: Queue, start: number): number {
 
 function unconfirmed(): LogError {
   return new LogError("UNAVAILABLE", "the source has not confirmed that it keeps the records", {
-    hint: "try again; `balsa check` shows whether that log has a leader",
+    hint: "try again; `balsa check` shows whether that log has a leader that can read this one",
   });
 }

@@ -30,12 +30,13 @@ export function afterFailure(
 ): Release {
   // A dead letter that cannot be written must not be lost, so the job waits for an operator.
   if (job.step === "bury") return { ...unchanged(job), step: "park", error };
-  if (retryAfterMs !== undefined) return { ...unchanged(job), error, delayMs: retryAfterMs };
 
-  const counted = { ...unchanged(job), failures: job.failures + 1, error };
-  if (givesUp || counted.failures >= worker.maxAttempts) {
-    return { ...counted, step: deadStep(worker) };
-  }
+  // The fields are written out, because V8 is slow to add one to an object made by a spread.
+  const { crashes, offset, step } = job;
+  const failures = job.failures + Number(retryAfterMs === undefined);
+  const counted = { offset, step, delayMs: retryAfterMs ?? 0, failures, crashes, error };
+  if (retryAfterMs !== undefined) return counted;
+  if (givesUp || failures >= worker.maxAttempts) return { ...counted, step: deadStep(worker) };
 
   const { retryDelayMs } = worker;
   const doubledMs = retryDelayMs * 2 ** Math.min(job.failures, 32);

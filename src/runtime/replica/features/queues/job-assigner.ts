@@ -16,6 +16,9 @@ const BETTER_WORKER_WAIT_MS = 5000;
  */
 const LAST_ATTEMPT_WAIT_MS = 300_000;
 
+/** The reasons why a retry may fail on a worker. Each outweighs all smaller ones together. */
+const RISK = { failedJob: 1, mayBeBroken: 2, failing: 4 } as const;
+
 interface Load {
   readonly worker: JoinedWorker;
   running: number;
@@ -131,27 +134,39 @@ export class JobAssigner {
     }
     if (job.failures === 0) return [this.#loads];
 
-    const hasFailed = ({ worker }: Candidate): boolean =>
-      this.#health.hasFailed(worker.holder.id, job.offset);
-    const mayBeBroken = (one: Candidate): boolean =>
-      this.#health.hasFailedRepeatedly(one.worker.holder.id) ||
-      (isLastAttempt(job, one) && this.#health.isUnproven(one.worker, job.offset, this.#nowMs));
-    const riskOf = (load: Candidate): number =>
-      4 * Number(load.isThrottled) + 2 * Number(mayBeBroken(load)) + Number(hasFailed(load));
+    const risks = this.#loads.map((load) => this.#riskOf(load, job));
+    let least = Math.min(...risks);
+    for (const one of this.#brieflyUnavailable) least = Math.min(least, this.#riskOf(one, job));
 
-    const isTolerable = (load: Load): boolean => {
+    const isTolerable = (load: Load, risk: number): boolean => {
       const isLast = isLastAttempt(job, load);
-      if (load.isThrottled && (isLast || hasFailed(load))) return false;
-      return this.#isReached(
-        dueMs + (isLast && mayBeBroken(load) ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS),
-      );
+      if (risk & RISK.failing && (isLast || risk & RISK.failedJob)) return false;
+      const waitMs =
+        isLast && risk & RISK.mayBeBroken ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS;
+      return this.#isReached(dueMs + waitMs);
     };
 
-    const least = Math.min(...this.#loads.map(riskOf), ...this.#brieflyUnavailable.map(riskOf));
     return [
-      this.#loads.filter((load) => riskOf(load) === least),
-      this.#loads.filter((load) => riskOf(load) > least && isTolerable(load)),
+      this.#loads.filter((_, at) => risks[at] === least),
+      this.#loads.filter((load, at) => risks[at] !== least && isTolerable(load, risks[at] ?? 0)),
     ];
+  }
+
+  /** Returns the sum of the {@link RISK}s that a retry runs on this worker. */
+  #riskOf(one: Candidate, job: OpenJob): number {
+    const health = this.#health;
+    const { id } = one.worker.holder;
+    const isLast = isLastAttempt(job, one);
+    const isExcused = isLast && health.isFailing(id, true) && !health.isFailing(id);
+    const mayBeBroken =
+      health.hasFailedRepeatedly(id, isLast) ||
+      (isLast && health.isUnproven(one.worker, job.offset, this.#nowMs));
+
+    return (
+      (one.isThrottled || isExcused ? RISK.failing : 0) +
+      (mayBeBroken ? RISK.mayBeBroken : 0) +
+      (health.hasFailed(id, job.offset) ? RISK.failedJob : 0)
+    );
   }
 
   /**

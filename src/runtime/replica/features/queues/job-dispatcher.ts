@@ -20,7 +20,7 @@ import { JobRecords } from "./job-records.ts";
 import { deletedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../encryption/stored-texts.ts";
 import type { ReportedOutcome, QueueCommand, SourceReader } from "./queues-api.ts";
-import { planRound, type Round } from "./round.ts";
+import { planRound } from "./round.ts";
 
 /** The pause after the log has refused an entry, unless the error asks for a longer one. */
 const REFUSED_PAUSE_MS = 20;
@@ -75,8 +75,6 @@ export class JobDispatcher {
   #records: JobRecords | undefined;
   /** The job outcomes that were committed last, and whose workers still await the confirmation. */
   #committed = NO_OUTCOMES;
-  /** It stays alive for the same reason as the objects of `keepHiddenClass`. */
-  #lastRound: Round | undefined;
   #hasBegun = false;
   #isBusy = false;
   #isWoken = false;
@@ -220,7 +218,7 @@ export class JobDispatcher {
     const { budgets, random, state } = this.#context;
     const { logMs, nowMs } = moment;
     const spaceLookMs = this.space.look(this.pool.all(), nowMs);
-    this.#lastRound = planRound({
+    const { deal, dueMs, outcomes, results } = planRound({
       queue: this.#queue,
       workers: this.pool.all(),
       health: this.pool.health,
@@ -238,7 +236,6 @@ export class JobDispatcher {
       encrypt: (text) => this.#texts.encrypt(text),
     });
 
-    const { deal, dueMs, outcomes, results } = this.#lastRound;
     if (deal === undefined && results.length === 0) {
       return this.#wakeAfter(
         Math.min(dueMs, leaseLookMs, spaceLookMs, this.#schedule.nextLookMs(moment)) - nowMs,

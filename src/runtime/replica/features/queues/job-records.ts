@@ -6,14 +6,14 @@ import { Scope, within } from "../../../../common/scope.ts";
 import { type Queue, stateOf } from "../../../../statemachine/queues.ts";
 import type { LogRecord } from "../../../../wire/messages/log-messages.ts";
 import {
-  frameRecords,
   iterateFrames,
+  recordsFrom,
   selectOffset,
 } from "../../../../wire/records/frame-records.ts";
-import { recordSize } from "../../../../wire/records/record-batch.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
 import type { JobKeys } from "./job-keys.ts";
 import type { JobSchedule } from "./job-schedule.ts";
+import { copyOf, type KeptRecord, KeptRecords, packed, unpacked } from "./kept-records.ts";
 import { ReadLoop, type ReadLoopPorts } from "./read-loop.ts";
 import type { SourceReader } from "./queues-api.ts";
 
@@ -30,8 +30,6 @@ const OPEN_READ_BYTES = 32 << 10;
  */
 const SMALL_BATCH_RECORDS = 64;
 const NEAR_SHARE = 1 / 8;
-/** The memory counted for a record besides its bytes. */
-const RECORD_OVERHEAD_BYTES = 256;
 /** The keys of at most this many jobs are read from the log at a time. */
 const KEYS_AT_ONCE = 256;
 /**
@@ -44,6 +42,8 @@ const QUIET_MS = 5000;
  * repeats its check for a lagging replica sooner, because workers may be waiting for jobs.
  */
 const ASK_AGAIN_MS = 100;
+/** A sent record serves a retry for at most this long, because a compaction may drop it. */
+const SENT_KEPT_MS = 1000;
 
 /** What the leader knows about the records of a queue's jobs. */
 export interface KnownRecords {
@@ -72,6 +72,9 @@ export class JobRecords implements KnownRecords {
   readonly #life = new Scope();
   readonly #ahead: KeptRecords;
   readonly #open: KeptRecords;
+  /** The records that were sent since `#sentSinceMs`. They spare a quick retry its read. */
+  #sent: KeptRecords;
+  #sentSinceMs = Number.NEGATIVE_INFINITY;
   readonly #aheadLoop: ReadLoop;
   readonly #openLoop: ReadLoop;
   /** The offset of the last read that failed. */
@@ -84,6 +87,7 @@ export class JobRecords implements KnownRecords {
   constructor(queue: Queue, reader: SourceReader, maxBytes: number, ports: ReadLoopPorts) {
     this.#ahead = new KeptRecords(maxBytes);
     this.#open = new KeptRecords(maxBytes);
+    this.#sent = new KeptRecords(maxBytes / 2);
     this.readTo = queue.next;
     this.#queue = queue;
     this.#reader = reader;
@@ -111,7 +115,7 @@ export class JobRecords implements KnownRecords {
 
     for (const offset of this.#ahead.offsets()) {
       if (offset >= next) break;
-      const record = this.#ahead.take(offset) as LogRecord;
+      const record = this.#ahead.take(offset) as KeptRecord;
       // Keep the records of running jobs. While the cache is less than half full, also keep those
       // of jobs without a delay.
       if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0)) {
@@ -139,9 +143,17 @@ export class JobRecords implements KnownRecords {
     return this.readTo > this.#queue.next;
   }
 
-  /** Removes a job's record from the cache and returns it. Undefined if it is not cached. */
-  take(offset: number): LogRecord | undefined {
-    return this.#open.take(offset);
+  /** Returns the record of a job in order to send it. Undefined if it is not cached. */
+  take(offset: number, nowMs: number): LogRecord | undefined {
+    if (nowMs - this.#sentSinceMs >= SENT_KEPT_MS) {
+      this.#sent = new KeptRecords(this.#sent.maxBytes);
+      this.#sentSinceMs = nowMs;
+    }
+
+    const record = this.#open.take(offset) ?? this.#sent.take(offset);
+    if (record === undefined) return undefined;
+    if (this.#queue.totals.failedAttempts > 0) this.#sent.add(record);
+    return unpacked(record);
   }
 
   /**
@@ -150,6 +162,7 @@ export class JobRecords implements KnownRecords {
    */
   read(wanted: readonly number[], schedule: JobSchedule): void {
     this.#open.shrink();
+    this.#sent.shrink();
     // Refill the buffer only when it is less than half full, because many small refills would read
     // the same batch again and again.
     if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset) {
@@ -215,7 +228,8 @@ export class JobRecords implements KnownRecords {
   ): Promise<void> {
     const found = new KeptRecords(this.#open.maxBytes);
     let [start, end] = [0, 0];
-    let byOffset = new Map<number, LogRecord>();
+    const isMissing = new Set(missing);
+    const byOffset = new Map<number, KeptRecord>();
 
     try {
       for (const offset of missing) {
@@ -224,9 +238,12 @@ export class JobRecords implements KnownRecords {
           this.#stuckAt = offset;
           await this.#waitFor(Offset(offset));
           const read = this.#usefulPart(await this.#framesFrom(offset, OPEN_READ_BYTES), offset);
-          byOffset = new Map([...recordsOf(read.frames, offset)].map((one) => [one.offset, one]));
           [start, end] = [offset, read.end];
-          if (wanted.has(offset)) this.#cacheWaitingJobs(byOffset.values(), found);
+          byOffset.clear();
+          for (const one of recordsOf(read.frames, offset)) {
+            if (isMissing.has(one.offset)) byOffset.set(one.offset, packed(one));
+            if (wanted.has(offset)) this.#cacheIfWaiting(one, found);
+          }
         }
 
         const record = byOffset.get(offset);
@@ -237,7 +254,7 @@ export class JobRecords implements KnownRecords {
 
       this.#stuckAt = Number.NEGATIVE_INFINITY;
     } finally {
-      for (const offset of found.offsets()) this.#open.add(found.take(offset) as LogRecord);
+      for (const offset of found.offsets()) this.#open.add(found.take(offset) as KeptRecord);
     }
   }
 
@@ -258,16 +275,14 @@ export class JobRecords implements KnownRecords {
   }
 
   /**
-   * Caches those `records` that belong to waiting jobs, because neighbouring jobs often become
-   * ready to run at the same time.
+   * Caches the record of a waiting job, because neighbouring jobs often become ready to run at the
+   * same time.
    */
-  #cacheWaitingJobs(records: Iterable<LogRecord>, kept: KeptRecords): void {
-    for (const record of records) {
-      if (kept.isHalfFull) return;
-      const job = this.#queue.jobs.get(record.offset);
-      if (job !== undefined && stateOf(job) === "waiting" && !this.#open.has(record.offset)) {
-        kept.add(copyOf(record));
-      }
+  #cacheIfWaiting(record: LogRecord, kept: KeptRecords): void {
+    if (kept.isHalfFull) return;
+    const job = this.#queue.jobs.get(record.offset);
+    if (job !== undefined && stateOf(job) === "waiting" && !this.#open.has(record.offset)) {
+      kept.add(copyOf(record));
     }
   }
 
@@ -307,79 +322,9 @@ interface Page {
   readonly end: number;
 }
 
-/** Decodes one frame at a time, because the caller may not have room for all records. */
-function* recordsOf(frames: readonly Frame[], from: number): Iterable<LogRecord> {
-  for (const frame of frames) {
-    for (const record of frameRecords(frame)) if (record.offset >= from) yield record;
-  }
-}
-
-/** Records by their offsets, in the order in which they were added. */
-class KeptRecords {
-  readonly #records = new Map<number, LogRecord>();
-  readonly maxBytes: number;
-  #bytes = 0;
-
-  constructor(maxBytes: number) {
-    this.maxBytes = maxBytes;
-  }
-
-  get isFull(): boolean {
-    return this.#bytes >= this.maxBytes;
-  }
-
-  get isHalfFull(): boolean {
-    return this.#bytes >= this.maxBytes / 2;
-  }
-
-  offsets(): Iterable<number> {
-    return this.#records.keys();
-  }
-
-  records(): Iterator<LogRecord, undefined> {
-    return this.#records.values();
-  }
-
-  has(offset: number): boolean {
-    return this.#records.has(offset);
-  }
-
-  add(record: LogRecord): void {
-    this.take(record.offset);
-    this.#records.set(record.offset, record);
-    this.#bytes += bytesOf(record);
-  }
-
-  take(offset: number): LogRecord | undefined {
-    const record = this.#records.get(offset);
-    if (record === undefined) return undefined;
-    this.#records.delete(offset);
-    this.#bytes -= bytesOf(record);
-    return record;
-  }
-
-  /** Forgets the oldest records until the rest is within the limit. */
-  shrink(): void {
-    for (const offset of this.#records.keys()) {
-      if (!this.isFull) return;
-      this.take(offset);
-    }
-  }
-}
-
-export function bytesOf({ headers, key, value }: LogRecord): number {
-  return RECORD_OVERHEAD_BYTES + recordSize({ headers, key, value });
-}
-
-/** Copies the bytes of a record, because a view would keep the whole read in memory. */
-function copyOf(record: LogRecord): LogRecord {
-  const { headers, key, value } = record;
-  return {
-    ...record,
-    key: key && Buffer.from(key),
-    value: value && Buffer.from(value),
-    headers: headers.map((header) => ({ ...header, value: Buffer.from(header.value) })),
-  };
+/** Decodes one record at a time, because the caller may not have room for all of them. */
+export function* recordsOf(frames: readonly Frame[], from: number): Iterable<LogRecord> {
+  for (const frame of frames) yield* recordsFrom(frame, from);
 }
 
 /**

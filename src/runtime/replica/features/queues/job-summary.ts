@@ -14,6 +14,10 @@ export interface JobSummary {
   readonly delayed: number;
   /** The earliest due time among the waiting jobs that are not delayed. */
   readonly oldestDueMs: number | undefined;
+  /** The time at which the newest of the running jobs started. */
+  readonly newestStartMs: number | undefined;
+  /** The earliest time since which a due job waits for the running job of its key. */
+  readonly keyBlockedMs: number | undefined;
 }
 
 /** Computes and caches the {@link JobSummary} of each queue of one log. */
@@ -35,13 +39,22 @@ export class JobSummaries {
 function surveyOf({ jobs }: Queue, nowMs: number): JobSummary {
   let delayed = 0;
   let oldestDueMs: number | undefined;
+  let newestStartMs: number | undefined;
+  let keyBlockedMs: number | undefined;
+  const startsByKey = new Map<number, number>();
   const delayedKeys = new Set<number>();
   // The set of delayed keys is needed only to check a job that is ready to run, and often there is
   // no such job. So the keys first go into this cheaper array, and into the set only on demand.
   const pendingKeys: number[] = [];
 
   for (const job of jobs.values()) {
-    if (stateOf(job) !== "waiting") continue;
+    const state = stateOf(job);
+    if (state === "running") {
+      newestStartMs = Math.max(newestStartMs ?? 0, job.sinceMs);
+      if (job.keyHash > NO_KEY) startsByKey.set(job.keyHash, job.sinceMs);
+    }
+    if (state !== "waiting") continue;
+
     if (isDelayed(job, nowMs)) {
       delayed++;
       if (job.keyHash > NO_KEY) pendingKeys.push(job.keyHash);
@@ -49,9 +62,18 @@ function surveyOf({ jobs }: Queue, nowMs: number): JobSummary {
     }
 
     while (pendingKeys.length > 0) delayedKeys.add(pendingKeys.pop() as number);
-    if (delayedKeys.has(job.keyHash)) delayed++;
-    else oldestDueMs = Math.min(oldestDueMs ?? nowMs, job.sinceMs + job.delayMs);
+    if (delayedKeys.has(job.keyHash)) {
+      delayed++;
+      continue;
+    }
+
+    const dueMs = job.sinceMs + job.delayMs;
+    oldestDueMs = Math.min(oldestDueMs ?? nowMs, dueMs);
+    const startMs = startsByKey.get(job.keyHash);
+    if (startMs !== undefined) {
+      keyBlockedMs = Math.min(keyBlockedMs ?? nowMs, Math.max(dueMs, startMs));
+    }
   }
 
-  return { delayed, oldestDueMs };
+  return { delayed, oldestDueMs, newestStartMs, keyBlockedMs };
 }

@@ -48,6 +48,11 @@ const LEADER_GAUGES: readonly LeaderGauge[] = [
     oldestDueSeconds,
   ],
   [
+    "queue_stalled_seconds",
+    "How long a due job has waited behind jobs that do not end, or 0 below ten seconds",
+    (status) => (status.stalledMs() ?? 0) / 1000,
+  ],
+  [
     "queue_blocked",
     "1 if a full window holds jobs back while workers are idle",
     (status, one) =>

@@ -10,8 +10,6 @@ import type { JobSummary } from "./job-summary.ts";
 
 /** The queues of a log. Only the leader changes them. */
 export interface QueuesApi {
-  /** Whether a worker is connected to this node, or has jobs from any leader of this log. */
-  readonly runsJobs: boolean;
   /**
    * Adds a worker to a queue, and creates the queue if its name is new.
    * @throws LogError INVALID_ARGUMENT if the queue has other options, was deleted or does not fit
@@ -193,6 +191,11 @@ export interface QueueStatus {
    * has not read from the log yet count too.
    */
   oldestDueMs(): number | undefined;
+  /**
+   * Returns how long a due job has waited behind running jobs, none of which has ended meanwhile.
+   * Only the leader knows it.
+   */
+  stalledMs(): number | undefined;
   /**
    * Whether the queue takes no new jobs because of the node's limit on unfinished jobs, although
    * its own limit has room.

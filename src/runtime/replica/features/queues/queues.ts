@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { stalledMsOf } from "../../../../answers/stalls.ts";
 import { Offset } from "../../../../common/brand.ts";
 import { LogError } from "../../../../common/errors.ts";
 import type { FrameBlock } from "../../../../common/frame.ts";
@@ -46,6 +47,7 @@ export class Queues implements QueuesApi {
   readonly #surveys = new JobSummaries();
   readonly #sources: SourceSurveys;
   readonly #stopping = new AbortController();
+  #ledSinceMs: number | undefined;
 
   /** @param gate confirms that this node still leads */
   constructor(
@@ -97,11 +99,6 @@ export class Queues implements QueuesApi {
     return undefined;
   }
 
-  get runsJobs(): boolean {
-    if (this.#context.state.queues.all().some(({ jobs }) => jobs.held.size > 0)) return true;
-    return [...this.#dispatchers.values()].some(({ pool }) => pool.connected().length > 0);
-  }
-
   all(): readonly QueueStatus[] {
     return this.#context.state.queues.all().map((queue) => this.#statusOf(queue));
   }
@@ -139,6 +136,7 @@ export class Queues implements QueuesApi {
 
   /** Called at every change of role, term, leader or readiness. */
   leaderChanged(): void {
+    this.#ledSinceMs = this.#leads ? (this.#ledSinceMs ?? this.#context.clock.nowMs()) : undefined;
     if (!this.#leads) {
       if (this.#dispatchers.size > 0) this.#endDispatchers(this.#context.leader.refusal());
       return;
@@ -196,7 +194,8 @@ export class Queues implements QueuesApi {
     if (state.queues.find(hash) === undefined && !state.queues.isFull) {
       const storedName = new QueueTexts(this.#context, hash).encrypt(name);
       const queue = { hash, name: storedName, source, byKey, window };
-      const result = await this.#consumers.whileHeld([{ source, offset }], ([start = 0]) => {
+      const position = { source, offset, isOfQueue: true };
+      const result = await this.#consumers.whileHeld([position], ([start = 0]) => {
         const logStartOffset = Offset(Math.max(start, offsets.logStartOffset));
         const next = firstOffset(wanted, { ...offsets, logStartOffset }, skipTrimmed);
         const control = { control: "createQueue", queue, next, unreserved: true } as const;
@@ -261,6 +260,7 @@ export class Queues implements QueuesApi {
     const dispatcher = this.#dispatchers.get(queue.id);
     const present = (dispatcher?.pool.connected() ?? []).filter(({ isLost }) => !isLost);
     const sourceSurvey = this.#leads ? this.#sources.forQueue(queue) : undefined;
+    const ledMs = clock.nowMs() - (this.#ledSinceMs ?? clock.nowMs());
     let survey: JobSummary | undefined;
 
     return {
@@ -286,6 +286,9 @@ export class Queues implements QueuesApi {
         );
         return dueMs <= nowMs ? dueMs : undefined;
       },
+      stalledMs() {
+        return stalledMsOf(nowMs - stalledSinceMs(this), ledMs);
+      },
       isOverBudget: () => jobs.size < settings.window && jobs.size >= budgets.jobs.limitOf(queue),
       stateOf,
       isDelayed: (job) => isDelayed(job, nowMs),
@@ -294,6 +297,20 @@ export class Queues implements QueuesApi {
       waitsFor: (job) => dispatcher?.waitsFor(job),
     };
   }
+}
+
+/**
+ * Returns the time since which a due job waits, either for the running job of its key, or because
+ * the running jobs fill all places or the window. Returns Infinity if no job waits like that.
+ */
+function stalledSinceMs(status: QueueStatus): number {
+  const { jobs, settings } = status.queue;
+  const places = status.workers.reduce((sum, worker) => sum + worker.places, 0);
+  if (settings.paused || places === 0) return Infinity;
+
+  const { keyBlockedMs = Infinity, newestStartMs = Infinity } = status.survey();
+  if (jobs.held.size < places && jobs.size < settings.window) return keyBlockedMs;
+  return Math.min(keyBlockedMs, Math.max(newestStartMs, status.oldestDueMs() ?? Infinity));
 }
 
 /** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END if the source does not have that offset */

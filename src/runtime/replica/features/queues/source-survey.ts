@@ -1,11 +1,10 @@
 import { sleep } from "../../../../common/scope.ts";
 import type { Queue } from "../../../../statemachine/queues.ts";
-import { frameRecords } from "../../../../wire/records/frame-records.ts";
 import { FRESH_MS, Lookups } from "../../reads/lookups.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { runAtIn } from "./job-opener.ts";
-import { readPage } from "./job-records.ts";
+import { readPage, recordsOf } from "./job-records.ts";
 import type { SourceOf, SourceSurvey } from "./queues-api.ts";
 
 const RANGE_BYTES = 64 << 10;
@@ -124,8 +123,8 @@ export class SourceSurveys {
 
     let dueMs = Number.POSITIVE_INFINITY;
     let lastTimestamp = 0;
-    for (const record of page.frames.flatMap(frameRecords)) {
-      if (record.offset < from || record.offset >= end) continue;
+    for (const record of recordsOf(page.frames, from)) {
+      if (record.offset >= end) break;
       const runAt = runAtIn(record, record.timestamp);
       const delayMs = typeof runAt === "number" ? Math.max(0, runAt - record.timestamp) : 0;
       lastTimestamp = record.timestamp;

@@ -27,6 +27,8 @@ interface Streak {
   readonly workerId: number;
   /** The offsets of the first `MANY_FAILURES` jobs that the worker has failed. */
   readonly offsets: Set<number>;
+  /** Whether a job among them had failed before. */
+  hasFailedRetry: boolean;
   finishedByOthers: number;
   isFailing: boolean;
   nextProbeMs: number;
@@ -51,6 +53,8 @@ interface Streak {
  *   are failing.
  * - reported failing: it is failing, and a job failed on it at a time when another worker
  *   succeeded. The queue's status then names this worker.
+ * - excused: it has failed only first attempts, and those fail even on a worker that finishes the
+ *   retries. It counts as healthy, except for a job's last attempt.
  */
 export class WorkerHealth {
   readonly #streaks = new Map<number, Streak>();
@@ -67,9 +71,16 @@ export class WorkerHealth {
   #successes = 0;
   /** The workers that have finished a job under this leader. */
   readonly #workersWithSuccess = new Set<number>();
+  /** For each worker, how many first attempts it has failed since any worker finished one. */
+  readonly #firstFailures = new Map<number, number>();
+  /** Whether a worker with `MANY_FAILURES` of those has finished a retry. */
+  #onlyRetriesSucceed = false;
 
-  failed(workerId: number, { offset, sinceMs }: OpenJob): void {
+  failed(workerId: number, { failures, offset, sinceMs }: OpenJob): void {
     const streak = this.#streaks.get(workerId) ?? this.#beginStreak(workerId);
+    if (failures > 0) streak.hasFailedRetry = true;
+    else this.#firstFailures.set(workerId, (this.#firstFailures.get(workerId) ?? 0) + 1);
+
     streak.lastFailureMs = Math.max(streak.lastFailureMs, sinceMs);
     if (streak.offsets.size < MANY_FAILURES) streak.offsets.add(offset);
     else if (this.#successes >= MANY_SUCCESSES) streak.isFailing = true;
@@ -79,7 +90,14 @@ export class WorkerHealth {
     this.#failedIn = new Map();
   }
 
-  finished(workerId: number, { offset, sinceMs }: OpenJob): void {
+  finished(workerId: number, { failures, offset, sinceMs }: OpenJob): void {
+    if (failures > 0) {
+      this.#onlyRetriesSucceed ||= (this.#firstFailures.get(workerId) ?? 0) >= MANY_FAILURES;
+    } else if (this.#firstFailures.size > 0 || this.#onlyRetriesSucceed) {
+      this.#firstFailures.clear();
+      this.#onlyRetriesSucceed = false;
+    }
+
     this.#streaks.delete(workerId);
     this.#workersWithSuccess.add(workerId);
     this.#successes++;
@@ -96,6 +114,7 @@ export class WorkerHealth {
 
   forget(workerId: number): void {
     this.#workersWithSuccess.delete(workerId);
+    this.#firstFailures.delete(workerId);
     this.#streaks.delete(workerId);
   }
 
@@ -108,8 +127,8 @@ export class WorkerHealth {
    * Whether several jobs in a row have failed on the worker. The fault may lie with the jobs and
    * not with the worker.
    */
-  hasFailedRepeatedly(workerId: number): boolean {
-    return (this.#streaks.get(workerId)?.offsets.size ?? 0) >= REPEATED_FAILURES;
+  hasFailedRepeatedly(workerId: number, isLastAttempt: boolean): boolean {
+    return (this.#blamed(workerId, isLastAttempt)?.offsets.size ?? 0) >= REPEATED_FAILURES;
   }
 
   /**
@@ -134,8 +153,8 @@ export class WorkerHealth {
   }
 
   /** Whether the worker counts as broken, because it keeps failing while other workers succeed. */
-  isFailing(workerId: number): boolean {
-    return this.#streaks.get(workerId)?.isFailing === true;
+  isFailing(workerId: number, isLastAttempt = false): boolean {
+    return this.#blamed(workerId, isLastAttempt)?.isFailing === true;
   }
 
   /**
@@ -145,7 +164,7 @@ export class WorkerHealth {
    * recover finishes the jobs that failed on the others.
    */
   isReportedFailing(workerId: number): boolean {
-    const streak = this.#streaks.get(workerId);
+    const streak = this.#blamed(workerId, false);
     return streak?.isFailing === true && streak.firstSuccessMs <= streak.lastFailureMs;
   }
 
@@ -163,14 +182,31 @@ export class WorkerHealth {
     if (streak !== undefined) streak.nextProbeMs = nowMs + PROBE_EVERY_MS;
   }
 
+  /**
+   * Returns the streak of a worker, unless the worker is excused. Otherwise it would get only first
+   * attempts, and could never show that it works.
+   */
+  #blamed(workerId: number, isLastAttempt: boolean): Streak | undefined {
+    const streak = this.#streaks.get(workerId);
+    const isExcused = this.#onlyRetriesSucceed && !isLastAttempt && !streak?.hasFailedRetry;
+    return isExcused ? undefined : streak;
+  }
+
   #streakOf(offset: number): Streak | undefined {
     return this.#failedIn.get(offset) ?? this.#failedEarlierIn.get(offset);
   }
 
   #beginStreak(workerId: number): Streak {
-    const offsets = new Set<number>();
-    const times = { nextProbeMs: 0, lastFailureMs: 0, firstSuccessMs: Number.POSITIVE_INFINITY };
-    const streak = { workerId, offsets, finishedByOthers: 0, isFailing: false, ...times };
+    const streak: Streak = {
+      workerId,
+      offsets: new Set(),
+      hasFailedRetry: false,
+      finishedByOthers: 0,
+      isFailing: false,
+      nextProbeMs: 0,
+      lastFailureMs: 0,
+      firstSuccessMs: Number.POSITIVE_INFINITY,
+    };
     this.#streaks.set(workerId, streak);
     this.#successes = 0;
     return streak;

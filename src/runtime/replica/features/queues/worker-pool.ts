@@ -155,7 +155,7 @@ export class WorkerPool {
       const { delivered, isLost, stream } = (job.holder && this.#workers.get(job.holder.id)) ?? {};
       if (delivered?.has(job.offset) !== false || isLost || stream?.isCongested !== false) continue;
 
-      const record = records.take(job.offset);
+      const record = records.take(job.offset, nowMs);
       if (record === undefined) {
         unread.push(job.offset);
         continue;

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { LogIndex } from "../../../../../src/common/brand.ts";
+import type { CompressionType } from "../../../../../src/common/limits.ts";
 import { LogError } from "../../../../../src/common/errors.ts";
 import {
   Compressor,
@@ -43,10 +44,16 @@ class FakeLog {
 
 const unused = () => Promise.reject(new Error("nothing is compacted"));
 
-function bench(answer: (task: CompressionTask) => CompressionResult | Error, threads = 1) {
+function bench(
+  answer: (task: CompressionTask) => CompressionResult | Error,
+  threads = 1,
+  compressionType: CompressionType = "deflate",
+) {
   const log = new FakeLog();
   const asked: CompressionTask[] = [];
   const traced: string[] = [];
+  const warnings: string[] = [];
+  const validation = { clusterVersion: 13 };
   const compress = (task: CompressionTask): Promise<CompressionResult> => {
     asked.push(task);
     const result = answer(task);
@@ -58,19 +65,24 @@ function bench(answer: (task: CompressionTask) => CompressionResult | Error, thr
     compactionWorkers: { compress, run: unused, close: () => Promise.resolve() },
     options: {
       dataDirectory: "data",
+      compressionType,
       cleanerThreads: threads,
       cleanerBytesPerSecond: 1000,
       space: { lowBytes: 0, reserveBytes: 0 },
     },
+    warn: (message) => void warnings.push(message),
     trace: ({ event }) => void traced.push(event),
   });
-  const compressor = new Compressor(context);
+  const compressor = new Compressor({
+    ...context,
+    validation: validation as typeof context.validation,
+  });
   const run = (leaving = NOTHING_LEAVES) => compressor.run(leaving, new AbortController().signal);
   const untilDone = async (leaving = NOTHING_LEAVES): Promise<void> => {
     while (await run(leaving));
   };
   const names = () => asked.map(({ path }) => path.slice(path.lastIndexOf("/") + 1));
-  return { log, asked, traced, run, untilDone, names };
+  return { log, asked, traced, run, untilDone, names, validation, warnings };
 }
 
 const DONE: CompressionResult = { kind: "done", logicalBytes: 100, storedBytes: 40 };
@@ -83,6 +95,18 @@ describe("the compression of cold files", () => {
     expect(names()).toEqual(sealed);
     expect(log.taken).toEqual(sealed);
     expect(traced).toEqual(["segment.compressed", "segment.compressed", "segment.compressed"]);
+  });
+
+  it("uses lz4 only from cluster version 14 on, and says once that it waits", async () => {
+    const { asked, run, validation, warnings } = bench(() => DONE, 1, "lz4");
+
+    await run();
+    await run();
+    validation.clusterVersion = 14;
+    await run();
+
+    expect(asked.map(({ codec }) => codec)).toEqual(["deflate", "deflate", "lz4"]);
+    expect(warnings).toEqual([expect.stringContaining("lz4 waits for `balsa upgrade`")]);
   });
 
   it("compresses one file for each thread at once, within one rate limit", async () => {

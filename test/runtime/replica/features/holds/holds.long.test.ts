@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../../../src/common/brand.ts";
 import { LogError } from "../../../../../src/common/errors.ts";
+import { WORKER_DEFAULTS } from "../../../../../src/common/limits.ts";
 import { DEFAULT_LOG } from "../../../../../src/common/log-id.ts";
 import { readerControls } from "../../../../../src/offline/offline-entries.ts";
 import { LogInitializer } from "../../../../../src/runtime/replica/appends/log-initializer.ts";
@@ -11,7 +12,12 @@ import { lowBytes, type SimulationOptions } from "../../../../../src/sim/options
 import { NAME_EXPIRATION_MS } from "../../../../../src/statemachine/cursors.ts";
 import { decodeStateImage, encodeStateImage } from "../../../../../src/statemachine/log-state.ts";
 import type { LogSettings } from "../../../../../src/statemachine/settings.ts";
-import { filesOf, LogsCluster, withMutedLogs } from "../../../features/named-logs/logs-cluster.ts";
+import {
+  filesOf,
+  LogsCluster,
+  withMutedLogs,
+  withOldPeers,
+} from "../../../features/named-logs/logs-cluster.ts";
 import { RawWorker } from "../queues/raw-worker.ts";
 
 const SOURCE = DEFAULT_LOG.id;
@@ -48,6 +54,43 @@ async function started(records: number, options: Partial<SimulationOptions> = {}
   };
 }
 
+const AT_VERSION_13: Partial<SimulationOptions> = {
+  ports: (_, ports) => withOldPeers(ports, 13, () => true),
+};
+
+type Started = Awaited<ReturnType<typeof started>>;
+
+/** Creates a queue in the log `other` that reads the default log, and runs none of its jobs. */
+async function createQueue({ cluster, other, replicaOf }: Started): Promise<void> {
+  const { reader } = await replicaOf(SOURCE);
+  const queue = { name: "send", source: SOURCE, byKey: false, reader: () => reader };
+  const ignore = () => {};
+  const stream = {
+    ...{ answer: ignore, send: ignore, waitsForSpace: ignore, isCongested: false },
+    ...{ pause: ignore, resume: ignore, end: ignore },
+  };
+  const options = { ...WORKER_DEFAULTS, name: "", deadLetters: undefined, skipTrimmed: false };
+  const joining = (await replicaOf(other)).queues.join(
+    { ...queue, id: undefined, window: undefined, first: undefined },
+    { id: undefined, held: [], options, stream },
+  );
+  (await cluster.result(joining)).leave(false);
+}
+
+/** Restarts the nodes with files of the log `other` that make them close it. */
+async function breakOther(
+  { cluster, other, simulation }: Started,
+  hosts = simulation.hosts,
+): Promise<void> {
+  for (const host of hosts) {
+    simulation.kill(host);
+    for (const path of filesOf(host, other).filter((one) => one.includes("hard-state"))) {
+      host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
+    }
+  }
+  for (const host of hosts) await cluster.restarted(host);
+}
+
 const REMOTE = { remoteStorageEnable: true, localRetentionBytes: 1 };
 
 describe("retention.ms", () => {
@@ -72,11 +115,73 @@ describe("retention.ms", () => {
     expect(await settledStart()).toBe(2);
   });
 
-  it("waits while the leader's copy of another log may lack a queue", async () => {
+  it("waits for a log that no node can read only if a queue there reads this log", async () => {
+    const rig = await started(2, { nodes: 1 });
+    const { cluster, replicaOf, set, settledStart, simulation } = rig;
+    const events = await cluster.create("events");
+    await cluster.appendTo(events, "old");
+    await createQueue(rig);
+    await breakOther(rig);
+
+    await set({ retentionMs: 1000 });
+    await cluster.result((await replicaOf(events)).settings.change({ retentionMs: 1000 }));
+    await simulation.runFor(40_000);
+    const { reports, state } = await replicaOf(events);
+    expect([state.logStartOffset, reports.problems()]).toEqual([1, []]);
+    expect(await settledStart()).toBe(0);
+    const { state: source } = await replicaOf(SOURCE);
+    expect(decodeStateImage(encodeStateImage(source.image())).holds).toEqual(source.holds);
+  });
+
+  it.each([
+    ["was deleted", 2],
+    ["was created under retention.keep.unprocessed", 0],
+    ["is older than a restore", 0],
+  ])("knows whether to wait for a broken log whose queue %s", async (history, start) => {
+    const rig = await started(2, { nodes: 1 });
+    const { cluster, other, replicaOf, set, settledStart, simulation } = rig;
+    await set({ retentionKeepUnprocessed: history.includes("keep") });
+    await createQueue(rig);
+    await set({ retentionKeepUnprocessed: false });
+    if (history === "was deleted") {
+      await cluster.result((await replicaOf(other)).queues.command("send", { kind: "delete" }));
+      await simulation.runFor(30_000);
+    } else if (history.includes("restore")) {
+      const { proposals, state } = await replicaOf(SOURCE);
+      const renewals = readerControls(state, []).filter((one) => one.control === "consumerLogs");
+      await cluster.result(proposals.appendMaintenance(renewals));
+    }
+    await breakOther(rig);
+
+    await set({ retentionMs: 1000 });
+    await simulation.runFor(40_000);
+    expect(await settledStart()).toBe(start);
+  });
+
+  it("finds the queues that are older than cluster version 14", async () => {
+    const rig = await started(2, AT_VERSION_13);
+    const { cluster, other, replicaOf, set, settledStart, simulation } = rig;
+    await createQueue(rig);
+    await set({ retentionMs: 1000 });
+    const { proposals, state } = await replicaOf(SOURCE);
+    expect([state.clusterVersion, state.holds.queueLogs]).toEqual([13, undefined]);
+
+    await cluster.result(proposals.appendMaintenance([{ control: "version", version: 14 }]));
+    expect(state.holds.queueLogs?.complete).toBe(false);
+    await simulation.runFor(10_000);
+    expect(state.holds.queueLogs).toMatchObject({ complete: true, logs: [{ id: other }] });
+    await breakOther(rig);
+    await simulation.runFor(40_000);
+    expect(await settledStart()).toBe(0);
+  });
+
+  it("waits while the leader's copy of a log with its queue is behind", async () => {
     const muted = new Set<string>();
-    const { cluster, other, replicaOf, set, settledStart, simulation } = await started(2, {
+    const rig = await started(2, {
       ports: (nodeId, ports) => (nodeId === "n3" ? withMutedLogs(ports, muted) : ports),
     });
+    const { cluster, other, replicaOf, set, settledStart, simulation } = rig;
+    await createQueue(rig);
     const leadAt = async (id: string, nodeId: string) =>
       cluster.result((await replicaOf(id)).transfer.request(cluster.host(nodeId).nodeId));
     await leadAt(other, "n1");
@@ -84,7 +189,7 @@ describe("retention.ms", () => {
     await simulation.runFor(500);
 
     muted.add(other);
-    await cluster.result((await replicaOf(other)).settings.change({ segmentMs: 3_600_000 }));
+    await cluster.result((await replicaOf(other)).queues.command("send", { kind: "delete" }));
     await set({ retentionMs: 1000 });
     await simulation.runFor(40_000);
     expect(await settledStart()).toBe(0);
@@ -94,16 +199,13 @@ describe("retention.ms", () => {
     expect(await settledStart()).toBe(2);
   });
 
-  it("goes on at another node if the leader has closed another log", async () => {
-    const { cluster, other, replicaOf, simulation } = await started(0);
+  it("goes on at another node if the leader has closed a log that may have a queue", async () => {
+    const rig = await started(0, AT_VERSION_13);
+    const { cluster, replicaOf, simulation } = rig;
     const events = await cluster.create("events");
     await cluster.appendTo(events, "old");
     const host = cluster.host((await cluster.leaderOf(events)).nodeId);
-    simulation.kill(host);
-    for (const path of filesOf(host, other).filter((one) => one.includes("hard-state"))) {
-      host.disk.patch(path, 0, Buffer.alloc(host.disk.readFile(path).length, 0x5a));
-    }
-    await cluster.restarted(host);
+    await breakOther(rig, [host]);
     await simulation.runFor(30_000);
     expect((await cluster.leaderOf(events)).nodeId).toBe(host.nodeId);
 

@@ -1,0 +1,92 @@
+// This file finds the groups and queues that store their positions in one log and read another.
+// They name their source by its id, so they do not follow a restored or copied log.
+import { LogError } from "../../common/errors.ts";
+import type { LogId, LogRef } from "../../common/log-id.ts";
+import type { Control } from "../../statemachine/control.ts";
+import { isGroup } from "../../statemachine/cursors.ts";
+import type { LogState } from "../../statemachine/log-state.ts";
+import type { WireEncryptedName } from "../../wire/messages/admin-messages.ts";
+import type { RunningCluster } from "./running-cluster.ts";
+
+export interface Reader {
+  readonly kind: "group" | "kafkaGroup" | "queue";
+  /** It is empty if it cannot be decrypted. */
+  readonly name: string;
+  /** The name of the log that has the position. */
+  readonly storedIn: string;
+  readonly sourceId: LogId;
+  /** The next record of a group, or the oldest unfinished job of a queue. */
+  readonly offset: number;
+  readonly byKey: boolean;
+}
+
+/** A reader as a backup has it. */
+export interface StoredReader extends Omit<Reader, "name"> {
+  readonly name: string | WireEncryptedName;
+  readonly removal: Extract<Control, { control: "forget" | "deleteQueue" }>;
+}
+
+/** Returns the readers in a log's state that read another log. */
+export function storedReaders(state: LogState, log: LogRef): readonly StoredReader[] {
+  const { cipherId = log.id, name: storedIn } = log;
+
+  const groups = state.cursors.all().flatMap((cursor): StoredReader | [] => {
+    const { encrypted, hash, id, next: offset, source: sourceId } = cursor;
+    if (!isGroup(cursor) || sourceId === undefined) return [];
+    const kind = cursor.kind === "group" ? "group" : "kafkaGroup";
+    const name = encrypted ? { text: cursor.name, hash, cipherId } : cursor.name;
+    const removal = { control: "forget", id } as const;
+    return { kind, name, storedIn, sourceId, offset, byKey: false, removal };
+  });
+
+  const queues = state.queues.all().flatMap(({ definition, id, jobs, next }): StoredReader | [] => {
+    const { byKey, hash, name: text, source: sourceId } = definition;
+    if (sourceId === undefined) return [];
+    const name = typeof text === "string" ? text : { text: text.sealed, hash, cipherId };
+    const [{ offset } = { offset: next }] = jobs.values(0);
+    const removal = { control: "deleteQueue", id } as const;
+    return { kind: "queue", name, storedIn, sourceId, offset, byKey, removal };
+  });
+
+  return [...groups, ...queues];
+}
+
+/**
+ * Returns the readers of these sources that the running logs store.
+ * @param notes receives a sentence for each log that does not list its readers
+ */
+export async function runningReaders(
+  cluster: RunningCluster,
+  logs: readonly LogRef[],
+  sources: readonly LogId[],
+  notes: string[],
+): Promise<readonly Reader[]> {
+  const found: Reader[] = [];
+  for (const log of logs) {
+    try {
+      found.push(...(await readersIn(cluster, log)));
+    } catch (thrown) {
+      if (!(thrown instanceof LogError)) throw thrown;
+      if (thrown.code === "LOG_NOT_FOUND") continue;
+      notes.push(`the groups and queues of the log ${log.name} are not known: ${thrown.message}`);
+    }
+  }
+  return found.filter(({ sourceId }) => sources.includes(sourceId));
+}
+
+async function readersIn(cluster: RunningCluster, log: LogRef): Promise<readonly Reader[]> {
+  const { names } = await cluster.askOnce("Names", { local: true }, log.id);
+  const { queues } = await cluster.askOnce("Queues", { local: true }, log.id);
+  const storedIn = log.name;
+
+  return [
+    ...names.flatMap(({ kind, name = "", next: offset, source }): Reader | [] => {
+      if (!source || (kind !== "group" && kind !== "kafkaGroup")) return [];
+      return { kind, name, storedIn, sourceId: source.id, offset, byKey: false };
+    }),
+    ...queues.flatMap(({ byKey, hasSource, name = "", oldest: offset, source }): Reader | [] => {
+      if (!hasSource || !source) return [];
+      return { kind: "queue", name, storedIn, sourceId: source.id, offset, byKey };
+    }),
+  ];
+}

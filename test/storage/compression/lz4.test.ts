@@ -1,0 +1,65 @@
+import { crc32 } from "node:zlib";
+import { describe, expect, it } from "vitest";
+import { viewOf } from "../../../src/common/frame.ts";
+import { randomInteger, seededRandom } from "../../../src/common/ports.ts";
+import { codecNamed } from "../../../src/storage/compression/codecs.ts";
+import { inflateBlock } from "../../../src/storage/compression/compressed-file.ts";
+import {
+  inflatingFileSystem,
+  plainBytes,
+} from "../../../src/storage/compression/inflating-file-system.ts";
+import { compressOffline, readWhole, sealedSegment } from "./support/compress.ts";
+
+/** Inflates a block whose checksum is right, whatever its bytes are. */
+function inflated(stored: Uint8Array, bytes: number): Uint8Array | undefined {
+  const blocks = [{ storedBytes: stored.length, crc: crc32(stored) }];
+  return inflateBlock({ codec: "lz4", blockBytes: bytes, logicalBytes: bytes, blocks }, 0, stored);
+}
+
+describe("a compressed file", () => {
+  it.each([
+    ["deflate", 1, 0],
+    ["lz4", 2, 1],
+  ] as const)("with %s has version %i, and reads as the plain one", async (codec, version, id) => {
+    const { disk, path, plain } = await sealedSegment();
+
+    await compressOffline(disk, path, codec);
+
+    const stored = Uint8Array.from(disk.readFile(path));
+    expect([8, 28].map((at) => viewOf(stored).getUint32(at, true))).toEqual([version, id]);
+    expect(await readWhole(inflatingFileSystem(disk.mount()), path)).toEqual(plain);
+    expect(plainBytes(stored)).toEqual(plain);
+  });
+});
+
+describe("a block of lz4", () => {
+  it("has the standard block format", () => {
+    // Two new bytes, a match of 18 at distance 2, and five more new bytes.
+    const block = Buffer.from("\x2eab\x02\x00\x50vwxyz", "latin1");
+
+    expect(Buffer.from(inflated(block, 25) ?? []).toString()).toBe(`${"ab".repeat(10)}vwxyz`);
+  });
+
+  it("is corrupt if it holds more or less than its head says", () => {
+    const bomb = codecNamed("lz4").compress(new Uint8Array(4 << 20));
+
+    expect(inflated(bomb, 1 << 16)).toBeUndefined();
+    expect(inflated(codecNamed("lz4").compress(new Uint8Array(299)), 300)).toBeUndefined();
+  });
+
+  it("leaves the decoder working, whatever its bytes are", async () => {
+    const { plain } = await sealedSegment();
+    const intact = codecNamed("lz4").compress(plain);
+    const random = seededRandom(1);
+
+    const lengths = new Set<number | undefined>();
+    for (let round = 0; round < 2000; round++) {
+      const changed = intact.slice();
+      changed[randomInteger(random, 0, changed.length - 1)] = randomInteger(random, 0, 255);
+      lengths.add(inflated(changed, plain.length)?.length);
+    }
+
+    expect(lengths).toEqual(new Set([undefined, plain.length]));
+    expect(inflated(intact, plain.length)).toEqual(plain);
+  });
+});

@@ -32,6 +32,26 @@ describe("A cluster whose disks are all slow", () => {
     expect(kinds()).toEqual([]);
   });
 
+  it("ends no segment for its age before that segment is on disk", async () => {
+    const cluster = await SmallCluster.started(1, { segmentMs: 1000 }, { segmentBytes: 1 << 20 });
+    const { simulation } = cluster;
+    await cluster.fill(1);
+    await simulation.runFor(1100);
+    for (const host of simulation.hosts) slowDisk(2000)(simulation, host);
+
+    const log = await cluster.leadingLog();
+    const fromMs = simulation.time.nowMs;
+    const appends = [];
+    for (let count = 0; count < 6; count++) {
+      appends.push(cluster.propose(log, "k", "v"));
+      await simulation.runFor(1100);
+    }
+    await cluster.result(Promise.all(appends));
+
+    // One roll takes seven syncs, and each of these appends could start one.
+    expect(simulation.time.nowMs - fromMs).toBeLessThan(2 * 7 * 2000);
+  });
+
   it("replaces a killed leader in one term", async () => {
     const { cluster, simulation, terms } = await slowCluster(3, 3000);
     simulation.kill(cluster.host((await cluster.leader()).nodeId));

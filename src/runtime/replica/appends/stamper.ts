@@ -68,8 +68,10 @@ export class Stamper {
   }
 
   #rollSettings(): RollSettings {
-    const { options, state } = this.#context;
-    const settings = withLongerSegments(settingsInForce(this.#context), state);
+    const { log, options, state } = this.#context;
+    let settings: RollSettings = withLongerSegments(settingsInForce(this.#context), state);
+    // A roll takes seven syncs. If they outlast `segment.ms`, rolls would pile up without end.
+    if (log.durable < log.tail.segmentFirstIndex) settings = { ...settings, segmentMs: undefined };
     const indexBytes = options.indexSizeMaxBytes;
     return indexBytes === undefined ? settings : { ...settings, indexBytes };
   }

@@ -1,8 +1,8 @@
 import type { LogError } from "../../../common/errors.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
+import type { Fitness } from "../guards/fitness.ts";
 import type { FollowerLag } from "../guards/follower-lag.ts";
 import type { LogReader } from "../reads/log-reader.ts";
-import type { FitnessApi } from "../replica-api.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { Settings } from "../settings.ts";
 import type { SnapshotReceiver } from "../snapshots/receiver.ts";
@@ -33,7 +33,7 @@ interface ReplicaParts {
   // These are functions, because the parts are built after the features.
   truncation(): Truncation;
   snapshotReceiver(): SnapshotReceiver;
-  fitness(): FitnessApi;
+  fitness(): Fitness;
   orderDueWork(): void;
 }
 
@@ -80,6 +80,7 @@ export class Features {
     this.consumers = new StoredConsumers(context, proposals, reader.gate, {
       holdTaken: checkRetention,
       needsSource: (id) => replica.fitness().needsSource(id),
+      missedSource: (id) => replica.fitness().missedSource(id),
       keepsUp: () => replica.lag.keepsUp,
     });
     this.cursors = new Cursors(context, proposals, reader.gate, this.consumers);

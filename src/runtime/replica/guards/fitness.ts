@@ -36,6 +36,8 @@ const LASTING_CHECKS = 3;
 const LOST_SEGMENT_GRACE_CHECKS = 5;
 /** A disk still counts as slow for this long after it was last measured as slow. */
 const SLOW_DISK_MS = 600_000;
+/** A replica is unfit for this long after a call has failed because it lags in another log. */
+const MISSED_SOURCE_MS = 60_000;
 /**
  * For this long after a leader has found its network link saturated, it tries to step down, so that
  * the other voters can elect a new leader.
@@ -73,7 +75,8 @@ export class Fitness implements FitnessApi {
    * The other logs that this log needs but that this node cannot read. One example is a log from
    * which a queue reads its jobs. A log leaves this set once it is readable.
    */
-  readonly #missedSources = new Set<LogId>();
+  readonly #unreadableSources = new Set<LogId>();
+  #missedSource: { readonly id: LogId; readonly untilMs: number } | undefined;
   /** For each current fault, the number of checks in a row that have found it. */
   #checksByCause = new Map<UnfitCause, number>();
   /** The number of checks in a row that have found a lost segment. */
@@ -134,7 +137,14 @@ export class Fitness implements FitnessApi {
   }
 
   needsSource(id: LogId): void {
-    if (this.#context.whyUnreadable(id) !== undefined) this.#missedSources.add(id);
+    if (this.#context.whyUnreadable(id) !== undefined) this.#unreadableSources.add(id);
+  }
+
+  /** Called when a call has failed, because this node is too far behind in the log `id`. */
+  missedSource(id: LogId): void {
+    const { budgets, clock } = this.#context;
+    this.#missedSource = { id, untilMs: clock.nowMs() + MISSED_SOURCE_MS };
+    budgets.checks.alert();
   }
 
   /** Called when a majority has the entries up to `index` on disk. */
@@ -212,7 +222,7 @@ export class Fitness implements FitnessApi {
   }
 
   #sourceFault(): string | undefined {
-    const { state, whyUnreadable } = this.#context;
+    const { clock, state, whyUnreadable } = this.#context;
     for (const { definition } of state.queues.all()) {
       if (definition.source !== undefined) this.needsSource(definition.source);
     }
@@ -222,12 +232,16 @@ export class Fitness implements FitnessApi {
       for (const id of allLogIds(this.#context)) this.needsSource(id);
     }
 
-    for (const id of this.#missedSources) {
+    for (const id of this.#unreadableSources) {
       const reason = whyUnreadable(id);
       if (reason !== undefined) return reason;
-      this.#missedSources.delete(id);
+      this.#unreadableSources.delete(id);
     }
 
+    const missed = this.#missedSource;
+    if (missed !== undefined && clock.nowMs() < missed.untilMs) {
+      return `it needs the log with the id ${missed.id}, but was far behind in the last minute`;
+    }
     return this.#parts.queues.stall;
   }
 

@@ -40,6 +40,8 @@ export interface SiblingLog {
   readonly isReplayed: boolean;
   /** Whether this node leads the log, or keeps up with the commits of its leader. */
   readonly isCurrent: boolean;
+  /** Whether this node follows another node in the log. */
+  readonly isLedElsewhere: boolean;
   /** Resolves when `state` has every entry that was committed before the call. */
   catchUp(limitMs?: number): Promise<void>;
   /**

@@ -42,6 +42,8 @@ interface Listener extends Pick<SiblingLog, "holdTaken"> {
    * the leadership of this log to another node.
    */
   needsSource(id: LogId): void;
+  /** Reports that a call has failed, because this node is too far behind in the log `id`. */
+  missedSource(id: LogId): void;
   /** Whether this node, as a follower, has applied what its leader has committed. */
   keepsUp(): boolean;
 }
@@ -85,6 +87,11 @@ export class StoredConsumers implements SiblingLog {
     // A new log on a full disk gets no settings, and so stays shut until retention has made room.
     if (leader.role === "leader") return this.#proposals.open || core.status().ready;
     return leader.leaderId !== undefined && this.#listener.keepsUp();
+  }
+
+  get isLedElsewhere(): boolean {
+    const { leaderId, role } = this.#context.leader;
+    return role !== "leader" && leaderId !== undefined;
   }
 
   /** Makes this node avoid leading this log while it cannot read one of these logs. */
@@ -273,11 +280,18 @@ export class StoredConsumers implements SiblingLog {
    * yet that `retention.keep.unprocessed` is set.
    */
   async #learnSettings(source: LogId): Promise<void> {
-    const { neighbour, unexpected } = this.#context;
+    const { clock, neighbour, unexpected } = this.#context;
     this.#listener.needsSource(source);
+
     const log = neighbour(source);
+    const untilMs = clock.nowMs() + CONFIRMATION_MS;
     const settings = await log?.catchUp(CONFIRMATION_MS).then(() => log.state.settings, unexpected);
-    if (settings === undefined && !isDeleted(this.#context, source)) throw unconfirmed();
+    if (settings !== undefined || isDeleted(this.#context, source)) return;
+
+    // The source's leader need not catch up. If there is none, no other node would do better.
+    const isLate = clock.nowMs() >= untilMs;
+    if (isLate && log?.isLedElsewhere === true) this.#listener.missedSource(source);
+    throw unconfirmed();
   }
 
   /**

@@ -1,7 +1,28 @@
 import { describe, expect, it, vi } from "vitest";
+import { LogError } from "../../../../../src/common/errors.ts";
 import { sleep } from "../../../../../src/common/scope.ts";
+import type { LocalLog } from "../../../../../src/runtime/local-log.ts";
 import type { LogApi } from "../../../../../src/runtime/node-api.ts";
 import { LogsCluster } from "../../../features/named-logs/logs-cluster.ts";
+
+async function topicLedElsewhere() {
+  const cluster = await LogsCluster.withLogs(1);
+  const ids = [await cluster.create("orders"), await cluster.create("prices")];
+  await cluster.simulation.runFor(15_000);
+  const coordinator = (await cluster.leader()).nodeId;
+  const isLedHere = (await cluster.leaderOf(ids[0])).nodeId === coordinator;
+  const topic = ids[isLedHere ? 1 : 0] as (typeof ids)[number];
+
+  const commit = async (): Promise<boolean> => {
+    await cluster.simulation.runFor(100);
+    const { kafkaGroups } = (await cluster.leadingLog()).replica().cursors;
+    const [result] = await cluster.result(
+      Promise.allSettled([kafkaGroups.commit("billing", new Map([[topic, 0]]))]),
+    );
+    return result.status === "fulfilled";
+  };
+  return { cluster, commit, coordinator, topic };
+}
 
 describe("the first commit of a Kafka group", () => {
   it("waits for a node that needs three seconds to catch up with the topic", async () => {
@@ -19,5 +40,31 @@ describe("the first commit of a Kafka group", () => {
     expect(slowPass).toHaveBeenCalled();
     expect(refusals.size).toBe(0);
     expect(await cluster.result(kafkaGroups.positions("billing"))).toMatchObject([{ next: 1 }]);
+  });
+
+  it("moves to another coordinator if a slow link keeps this one far behind", async () => {
+    const { cluster, commit, coordinator, topic } = await topicLedElsewhere();
+    const { network, time } = cluster.simulation;
+    network.links.between((await cluster.leaderOf(topic)).nodeId, coordinator).bytesPerMs = 10;
+    for (let count = 0; count < 400; count++) await cluster.appendTo(topic, "x".repeat(1000));
+
+    const untilMs = time.nowMs + 15_000;
+    let isCommitted = false;
+    while (!isCommitted && time.nowMs < untilMs) isCommitted = await commit();
+
+    expect(isCommitted).toBe(true);
+    expect((await cluster.leader()).nodeId).not.toBe(coordinator);
+  });
+
+  it("causes no election if the topic has no leader", async () => {
+    const { cluster, commit, coordinator, topic } = await topicLedElsewhere();
+    const stopped = new LogError("CLOSED", "the log is stopped");
+    for (const { node, nodeId } of cluster.simulation.hosts) {
+      if (nodeId !== coordinator) (node?.find(topic) as LocalLog).stop(stopped);
+    }
+
+    const untilMs = cluster.simulation.time.nowMs + 20_000;
+    while (cluster.simulation.time.nowMs < untilMs) expect(await commit()).toBe(false);
+    expect((await cluster.leadingLog()).status().raft).toMatchObject({ currentTerm: 1 });
   });
 });

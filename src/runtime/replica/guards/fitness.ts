@@ -36,7 +36,7 @@ const LASTING_CHECKS = 3;
 const LOST_SEGMENT_GRACE_CHECKS = 5;
 /** A disk still counts as slow for this long after it was last measured as slow. */
 const SLOW_DISK_MS = 600_000;
-/** A replica is unfit for this long after a call has failed because it lags in another log. */
+/** A failure to catch up with another log counts for this long, or until a later try succeeds. */
 const MISSED_SOURCE_MS = 60_000;
 /**
  * For this long after a leader has found its network link saturated, it tries to step down, so that
@@ -140,11 +140,13 @@ export class Fitness implements FitnessApi {
     if (this.#context.whyUnreadable(id) !== undefined) this.#unreadableSources.add(id);
   }
 
-  /** Called when a call has failed, because this node is too far behind in the log `id`. */
-  missedSource(id: LogId): void {
+  /** Notes whether a call has failed, because this node could not catch up with the log `id`. */
+  triedSource(id: LogId, isMissed: boolean): void {
     const { budgets, clock } = this.#context;
-    this.#missedSource = { id, untilMs: clock.nowMs() + MISSED_SOURCE_MS };
-    budgets.checks.alert();
+    if (isMissed) {
+      this.#missedSource = { id, untilMs: clock.nowMs() + MISSED_SOURCE_MS };
+      budgets.checks.alert();
+    } else if (this.#missedSource?.id === id) this.#missedSource = undefined;
   }
 
   /** Called when a majority has the entries up to `index` on disk. */
@@ -240,7 +242,7 @@ export class Fitness implements FitnessApi {
 
     const missed = this.#missedSource;
     if (missed !== undefined && clock.nowMs() < missed.untilMs) {
-      return `it needs the log with the id ${missed.id}, but was far behind in the last minute`;
+      return `it needs the log with the id ${missed.id}, but has failed to catch up with it`;
     }
     return this.#parts.queues.stall;
   }

@@ -42,8 +42,8 @@ interface Listener extends Pick<SiblingLog, "holdTaken"> {
    * the leadership of this log to another node.
    */
   needsSource(id: LogId): void;
-  /** Reports that a call has failed, because this node is too far behind in the log `id`. */
-  missedSource(id: LogId): void;
+  /** Reports whether this node has failed to catch up with the log `id`. */
+  triedSource(id: LogId, isMissed: boolean): void;
   /** Whether this node, as a follower, has applied what its leader has committed. */
   keepsUp(): boolean;
 }
@@ -280,18 +280,14 @@ export class StoredConsumers implements SiblingLog {
    * yet that `retention.keep.unprocessed` is set.
    */
   async #learnSettings(source: LogId): Promise<void> {
-    const { clock, neighbour, unexpected } = this.#context;
+    const { neighbour, unexpected } = this.#context;
     this.#listener.needsSource(source);
-
     const log = neighbour(source);
-    const untilMs = clock.nowMs() + CONFIRMATION_MS;
     const settings = await log?.catchUp(CONFIRMATION_MS).then(() => log.state.settings, unexpected);
-    if (settings !== undefined || isDeleted(this.#context, source)) return;
 
-    // The source's leader need not catch up. If there is none, no other node would do better.
-    const isLate = clock.nowMs() >= untilMs;
-    if (isLate && log?.isLedElsewhere === true) this.#listener.missedSource(source);
-    throw unconfirmed();
+    // The source's leader would not have failed. If it has none, no other node would do better.
+    this.#listener.triedSource(source, settings === undefined && log?.isLedElsewhere === true);
+    if (settings === undefined && !isDeleted(this.#context, source)) throw unconfirmed();
   }
 
   /**

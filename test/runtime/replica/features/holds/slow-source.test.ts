@@ -56,6 +56,16 @@ describe("the first commit of a Kafka group", () => {
     expect((await cluster.leader()).nodeId).not.toBe(coordinator);
   });
 
+  it("causes no election if its next try succeeds", async () => {
+    const { cluster, commit, coordinator, topic } = await topicLedElsewhere();
+    const { gate } = (cluster.host(coordinator).node?.find(topic) as LogApi).replica().reader;
+    vi.spyOn(gate, "pass").mockRejectedValueOnce(new LogError("TIMEOUT", "no answer"));
+
+    expect([await commit(), await commit()]).toEqual([false, true]);
+    await cluster.simulation.runFor(10_000);
+    expect((await cluster.leadingLog()).status().raft).toMatchObject({ currentTerm: 1 });
+  });
+
   it("causes no election if the topic has no leader", async () => {
     const { cluster, commit, coordinator, topic } = await topicLedElsewhere();
     const stopped = new LogError("CLOSED", "the log is stopped");

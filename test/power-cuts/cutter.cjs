@@ -30,6 +30,11 @@ function pass(step) {
   process.kill(process.pid, "SIGKILL");
 }
 
+/** A log that does not exist yet will have folders whose names nobody knows. */
+function isOfAimedLog(folder) {
+  return aim.folder === undefined ? !aim.knownFolders.includes(folder) : folder === aim.folder;
+}
+
 /** Makes each call a step such as `write log/0.log 4096`, unless it concerns another log. */
 function watch(module, name, verbOf = () => name, bytesOf = () => undefined) {
   const original = module[name];
@@ -42,7 +47,7 @@ function watch(module, name, verbOf = () => name, bytesOf = () => undefined) {
     const reached = typeof file === "number" ? `/proc/self/fd/${file}` : String(file);
     const path = reached.replace(/^\/proc\/self\/fd\/\d+/, (link) => fs.readlinkSync(link));
     const [isData, folder = "", place] = /\/\d\/data(?:\/logs\/([^/]+))?\/?(.*)/.exec(path) ?? [];
-    const isAimedAt = place === "journal" ? aim.withJournal : folder === aim.folder;
+    const isAimedAt = place === "journal" ? aim.withJournal : isOfAimedLog(folder);
     const words = [!isMainThread && "cleaner:", verb, place || ".", bytesOf(...rest)];
     if (isData && isAimedAt) pass(words.filter(Boolean).join(" "));
     return result;

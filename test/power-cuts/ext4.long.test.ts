@@ -3,8 +3,8 @@ import { byTier } from "../support/seed.ts";
 import { cutPower } from "./cuts.ts";
 
 it("three nodes on ext4 keep every acknowledged record when all lose their power", async (test) => {
-  // In the first tier, the two file systems share the nine moments.
-  const count = byTier(5, 100);
+  // In the first tier, the two file systems share the twelve moments.
+  const count = byTier(6, 100);
   const { code, output } = await cutPower(test, { fileSystem: "ext4", count });
 
   console.log(output);

@@ -1,6 +1,8 @@
 // The moments at which the power fails. Each begins with the step of cutter.cjs that matches
 // `firstStep`, and has at least `steps` steps. `provoke` is repeated until a node gets there.
+// `prepare` runs once before that, while no cut can come.
 import { randomInt } from "node:crypto";
+import { NEW_LOGS } from "./new-log.mjs";
 
 const PLAIN = ["default", "orders"];
 const COMPACTED = ["prices"];
@@ -48,6 +50,8 @@ async function leaveBehind(round) {
     });
   });
 }
+
+const addLog = ({ newLog, log }) => newLog.add(log.name);
 
 export const MOMENTS = [
   { name: "a small append", logs: LOGS, firstStep: /^append.stamped/, steps: 3, withJournal: true },
@@ -97,5 +101,27 @@ export const MOMENTS = [
     steps: 20,
     provoke: leaveBehind,
     pauseMs: 1500,
+  },
+  {
+    name: "the staging of a new log",
+    logs: NEW_LOGS,
+    firstStep: /^create \S+\.part/,
+    steps: 63,
+    provoke: addLog,
+  },
+  {
+    name: "the first start of a new log",
+    logs: NEW_LOGS,
+    firstStep: /^create identity/,
+    steps: 45,
+    provoke: addLog,
+  },
+  {
+    name: "the report of a new log",
+    logs: NEW_LOGS,
+    firstStep: /^/,
+    steps: 3,
+    withJournal: true,
+    prepare: addLog,
   },
 ];

@@ -5,8 +5,8 @@
 // cut itself, a random number of disk calls after an operation has begun, so no seed repeats a run.
 //
 // Afterwards each node must start without help, report no corruption, and serve every acknowledged
-// record that was not trimmed or replaced. As a control, the same test must fail under `eatmydata`,
-// which turns syncs off.
+// record that was not trimmed or replaced. A restored or copied log must be whole or absent. As a
+// control, the same test must fail under `eatmydata`, which turns syncs off.
 import { execFileSync } from "node:child_process";
 import { randomBytes, randomInt } from "node:crypto";
 import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -15,6 +15,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { BALSA, ProcessCluster } from "../../dist/chaos/process-cluster.js";
 import { connect } from "../../dist/index.js";
 import { compacts, LOGS, MOMENTS } from "./moments.mjs";
+import { NEW_LOGS, NewLog } from "./new-log.mjs";
 import { Oracle } from "./oracle.mjs";
 
 const DISKS = process.env.EMULATED_DISKS;
@@ -81,22 +82,20 @@ async function openWriter() {
   return { client, producers: new Map(LOGS.map((name) => [name, client.log(name).producer()])) };
 }
 
-async function judge(client) {
-  for (const [name, oracle] of oracles) {
-    const { logStartOffset: offset, highWatermark } = await client.log(name).offsets();
-    const range = { from: { offset }, to: highWatermark, consistency: "local" };
-    for (const { nodeId, client: endpoint } of cluster.nodes) {
-      const local = await connectTo([endpoint]);
-      const records = [];
-      for await (const batch of local.log(name).tail(range).batches()) {
-        records.push(...batch);
-      }
-      await local.close();
+async function judge(client, name, oracle) {
+  const { logStartOffset: offset, highWatermark } = await client.log(name).offsets();
+  const range = { from: { offset }, to: highWatermark, consistency: "local" };
+  for (const { nodeId, client: endpoint } of cluster.nodes) {
+    const local = await connectTo([endpoint]);
+    const records = [];
+    for await (const batch of local.log(name).tail(range).batches()) {
+      records.push(...batch);
+    }
+    await local.close();
 
-      const faults = oracle.faultsOf(records);
-      if (faults.length > 0) {
-        throw new Error(`${name} on ${nodeId}: ${faults.slice(0, 5).join("; ")}`);
-      }
+    const faults = oracle.faultsOf(records);
+    if (faults.length > 0) {
+      throw new Error(`${name} on ${nodeId}: ${faults.slice(0, 5).join("; ")}`);
     }
   }
 }
@@ -109,14 +108,16 @@ async function recover() {
   if (client.clusterId !== writer.client.clusterId) throw new Error("the whole cluster is lost");
 
   while (pending.size > 0) await Promise.all(pending);
-  await judge(client);
+  for (const [name, oracle] of oracles) await judge(client, name, oracle);
+  await newLog.judge(client, judge);
   await client.close();
   await checkNodes();
 }
 
 function aimAt({ firstStep, steps, withJournal }, log) {
   const aim = { firstStep: firstStep.source, furtherSteps: randomInt(steps), withJournal };
-  writeFileSync(`${AIM}.tmp`, JSON.stringify({ ...aim, log, folder: folders.get(log) }));
+  const place = { log, folder: folders.get(log), knownFolders: [...folders.values()] };
+  writeFileSync(`${AIM}.tmp`, JSON.stringify({ ...aim, ...place }));
   renameSync(`${AIM}.tmp`, AIM);
 }
 
@@ -160,15 +161,18 @@ async function cutUnderLoad(moment, name) {
   }
   await until("acknowledgements", () => acknowledged() >= enough);
 
-  aimAt(moment, name);
   const round = {
     cluster,
     isolate,
+    newLog,
     log: writer.client.log(name),
     oracle: oracles.get(name),
     append: (bytes) => append(name, bytes),
     until: (what, condition) => until(what, () => isOver || condition()),
   };
+  await supervise("the preparation", moment.prepare?.(round));
+
+  aimAt(moment, name);
   // A call of an operator may fail because of the cut.
   const provoke = () =>
     moment.provoke?.(round).catch((error) => {
@@ -187,12 +191,14 @@ async function cut(moment, name) {
     await until(moment.name, () => false);
   } else {
     await supervise("the recovery", recover());
+    if (NEW_LOGS.includes(name)) await supervise("the backup", newLog.backUpSource(writer.client));
     await cutUnderLoad(moment, name);
   }
 
   // The node that reports a hit ends when all disks are off.
   while (!cluster.casualties().some((how) => how.includes("SIGKILL"))) await sleep(5);
   await Promise.all(cluster.nodeIds.map((nodeId) => cluster.kill(nodeId)));
+  await newLog.interrupt();
   earlierEvents = (await cluster.trace()).length;
 
   const [steps] = readFileSync(HITS, "utf8").split("\n");
@@ -214,6 +220,7 @@ for (const { nodeId, configPath, dataDirectory } of cluster.nodes) {
     readFileSync(configPath, "utf8").replace(dataDirectory, dataOf(nodeId)),
   );
 }
+const newLog = new NewLog(cluster);
 process.once("uncaughtException", (error) => {
   for (const id of cluster.nodeIds) {
     console.log(cluster.output(id).split("\n").slice(-20).join("\n"));

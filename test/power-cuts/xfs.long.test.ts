@@ -3,9 +3,9 @@ import { byTier } from "../support/seed.ts";
 import { cutPower } from "./cuts.ts";
 
 it("three nodes on XFS keep every acknowledged record when all lose their power", async (test) => {
-  // In the first tier, the two file systems share the nine moments.
-  const count = byTier(4, 100);
-  const { code, output } = await cutPower(test, { fileSystem: "xfs", count, first: 5 });
+  // In the first tier, the two file systems share the twelve moments.
+  const count = byTier(6, 100);
+  const { code, output } = await cutPower(test, { fileSystem: "xfs", count, first: 6 });
 
   console.log(output);
   expect(output.slice(-2000)).toContain(`${count} cuts lost none`);

@@ -77,7 +77,10 @@ export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
     keepsReaderOf: () => false,
     otherLogs: [],
   });
-  return { ...added, notes: [...notes, ...added.notes] };
+
+  // What the original has deleted while its files were fetched is not missing from its copy.
+  const whole = added.partitions.map((partition) => ({ ...partition, missing: [] }));
+  return { ...added, partitions: whole, notes: [...notes, ...added.notes] };
 }
 
 async function requireRoom({ fileSystem, folder }: BackupPlace, bytes: number): Promise<void> {

@@ -34,6 +34,8 @@ export class OneLogCluster extends LogsCluster {
   disk = new SimDisk();
   /** The process of the latest command. */
   command: ClientProcess | undefined;
+  /** Runs between a command's roll of a log and its reading of the files. */
+  afterRoll: (() => Promise<unknown>) | undefined;
 
   static async founded(seed: number, options = withKeys(() => [1])): Promise<OneLogCluster> {
     return new OneLogCluster(seed, {}, options).startFounders();
@@ -124,6 +126,7 @@ export class OneLogCluster extends LogsCluster {
     const log = this.replicas({ id, name: "" }).find((one) => one.status().raft?.role === "leader");
     const unsealed = () => log?.status().segments.find(({ state }) => state !== "sealed");
     while ((unsealed()?.firstIndex ?? 0) < firstIndex) await cluster.pause();
+    await this.afterRoll?.();
 
     const node = { nodeId: log?.nodeId ?? "", clientAddress: log?.nodeId ?? "" };
     const listed = () => cluster.call(node, "Segments", {}, id);

@@ -3,6 +3,7 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
 import { deferred } from "../../../src/common/promises.ts";
+import { sleep } from "../../../src/common/scope.ts";
 import type { Progress } from "../../../src/offline/one-log/add-log.ts";
 import { restoreBackup } from "../../../src/offline/restore/restore-backup.ts";
 import { UNCLAIMED_MS } from "../../../src/runtime/features/named-logs/incoming-logs.ts";
@@ -186,6 +187,17 @@ describe("a copy", () => {
     await next.start();
     expect((await next.contentsOf("first"))[0]?.at(-1)?.offset).toBe(30);
     expect(await next.contentsOf("second")).toEqual(await cluster.contentsOf("second"));
+  });
+
+  it("reports nothing as missing if its original is compacted meanwhile", async () => {
+    const cluster = await OneLogCluster.founded(9);
+    const [prices] = await cluster.topic("prices", [30], { cleanupPolicy: "compact" });
+    const { maintenance } = (await cluster.leaderOf(prices)).replica();
+    const { scheduler } = cluster.host("n1").process;
+    cluster.afterRoll = () => maintenance.triggerSnapshot().then(() => sleep(scheduler, 3000));
+
+    expect((await cluster.copy("prices", "copy")).partitions).toMatchObject([{ missing: [] }]);
+    expect(await cluster.contentsOf("copy")).toEqual(await cluster.contentsOf("prices"));
   });
 
   it("is rescued from a disk that has only a part of it", async () => {

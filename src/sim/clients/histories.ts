@@ -2,6 +2,7 @@ import type { AppendAck } from "../../client/producer/append-buffer.ts";
 import type { Log } from "../../client/log.ts";
 import type { Producer } from "../../client/producer/producer.ts";
 import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { isDefaultLog } from "../../common/log-id.ts";
 import { randomInteger } from "../../common/ports.ts";
 import type { HistoryRead } from "../observations/programs-record.ts";
 import { type DrawnBatch, nameOfRead, batchFor } from "./batch.ts";
@@ -86,7 +87,11 @@ export class HistoryClient extends Writer {
 
 /** Switches `key.index` on in a log that has records, and now and then off again. */
 export class IndexSwitch extends Program {
-  protected async main({ host, log }: Run): Promise<void> {
+  protected async main({ client, host }: Run): Promise<void> {
+    // The handle of the run names one partition, but settings belong to the whole topic.
+    const { id, name } = this.operations.log;
+    const log = isDefaultLog({ id }) ? client : client.log(name, { id });
+
     for (;;) {
       await host.sleep(randomInteger(this.random, 500, 5000));
       if (this.operations.stopped) return;

@@ -1,6 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import { MAX_MESSAGE_BYTES } from "../common/limits.ts";
+import type { LogId } from "../common/log-id.ts";
+import { logSuffix } from "../common/log-hints.ts";
+import { partitionOf } from "../common/partition-name.ts";
 import { ALL_RIGHTS, grants } from "../runtime/config/rights.ts";
+import type { LogApi } from "../runtime/node-api.ts";
 import { bytesOf } from "../runtime/replica/features/queues/kept-records.ts";
 import type {
   ReportedOutcome,
@@ -18,6 +22,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import { headerMemoryOf } from "../wire/records/header-limit.ts";
+import { confirmedLogs } from "./confirmation.ts";
 import { DEFAULT_READ_BYTES, type ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 import { readableSource } from "./queues.ts";
@@ -47,6 +52,7 @@ class WorkStream implements WorkerStream {
   /** The messages that arrive while the worker joins. Undefined before and after that. */
   #early: WorkRequest[] | undefined;
   #hasSource = false;
+  #deadLettersId: LogId | undefined;
   /** The next message, which is sent when the queue has said all that it has to say for now. */
   #next: { closed: JobId[]; taken: JobId[]; jobs: Job[]; bytes: number } | undefined;
   #spaceReason = "";
@@ -136,6 +142,7 @@ class WorkStream implements WorkerStream {
     const sourceId = checkedLogId("source_id", join.sourceId) ?? log.id;
     this.#hasSource = sourceId !== log.id;
     const options = workerOptionsOf(join, sourceId);
+    this.#deadLettersId = options.deadLetters;
 
     const queue = {
       name: join.queue,
@@ -150,6 +157,14 @@ class WorkStream implements WorkerStream {
     const worker = { id, held: join.held, options, stream: this };
 
     this.#call.pause();
+    const compacted = this.#compactedLetterLog();
+    if (compacted !== undefined) {
+      // This node may not have applied yet that the compaction was turned off.
+      const confirmed = await confirmedLogs([compacted], this.#context.scheduler);
+      if (this.#hasEnded) return;
+      if (confirmed.has(compacted)) this.#refuseCompactedLetters();
+    }
+
     const session = await log.replica().queues.join(queue, worker);
     if (this.#hasEnded) return;
 
@@ -177,6 +192,8 @@ class WorkStream implements WorkerStream {
 
   #checked(sent: JobOutcome): ReportedOutcome {
     const outcome = outcomeOf(sent);
+    // Compaction may have been turned on since the worker joined. The job then stays open.
+    if (outcome.letterOffset !== undefined) this.#refuseCompactedLetters();
     if (outcome.results === undefined) return outcome;
     if (!this.#hasSource) {
       throw new LogError("INVALID_ARGUMENT", "a queue without a source cannot have results", {
@@ -188,6 +205,33 @@ class WorkStream implements WorkerStream {
     if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
     this.#context.log.recoveredReplica?.checkHeaders?.(outcome.results.payload, this.#call.rights);
     return outcome;
+  }
+
+  /** Returns the worker's log of dead letters, if this node knows it to be compacted. */
+  #compactedLetterLog(): LogApi | undefined {
+    const id = this.#deadLettersId;
+    const log = id === undefined ? undefined : this.#context.node.find(id);
+    // A worker that may not append loses no letter, and must not learn about the log.
+    if (log === undefined || !grants(this.#call.rights ?? ALL_RIGHTS, "append", log.name)) {
+      return undefined;
+    }
+
+    const { cleanupPolicy = "delete" } = log.recoveredReplica?.settings.current() ?? {};
+    return cleanupPolicy === "delete" ? undefined : log;
+  }
+
+  /** The node checks this, because a worker needs no right to see the settings of that log. */
+  #refuseCompactedLetters(): void {
+    const log = this.#compactedLetterLog();
+    if (log === undefined) return;
+
+    const { topic } = partitionOf(log.name);
+    const command = `\`balsa config set cleanup.policy=delete${logSuffix(topic)}\``;
+    throw new LogError(
+      "INVALID_ARGUMENT",
+      `the log ${log.name} is compacted, so it would keep only the newest dead letter of each key`,
+      { hint: `give another log for the dead letters, or turn compaction off with ${command}` },
+    );
   }
 
   /** Returns the message that is being gathered, and counts `bytes` more for it. */

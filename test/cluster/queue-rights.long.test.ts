@@ -45,6 +45,7 @@ beforeAll(async () => {
   grant("no-append", ["read:orders", "read:bills"]);
   grant("observer", ["read:bills", "append:bills", "inspect:kept", "inspect:orders"]);
   grant("consumer", ["read:bills", "append:bills", "read:kept"]);
+  grant("burier", ["read:mails", "append:squeezed"]);
   grant("planner", ["append:later"]);
   grant("auditor", ["inspect:*"]);
   grant("redriver", ["inspect:hooks", "inspect:letters", "append:hooks"]);
@@ -81,6 +82,17 @@ async function park(token: string, name: string, deadLetters?: string): Promise<
   stop.abort();
   await working;
 }
+
+it("refuses a compacted log of dead letters to which the worker may only append", async () => {
+  await admin.logs.create("mails");
+  await admin.logs.create("squeezed", { cleanupPolicy: "compact" });
+  await using client = await connectWith("burier");
+
+  const options = { deadLetters: "squeezed", signal: AbortSignal.timeout(10_000) };
+  const queue = client.log("mails").queue("send");
+
+  await expect(queue.work(() => 0, options)).rejects.toThrow("the log squeezed is compacted");
+});
 
 it("sends dead letters back with `inspect` and `append`, which pause no queue", async () => {
   const hooks = await admin.logs.create("hooks");

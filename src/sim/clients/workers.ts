@@ -100,7 +100,11 @@ export class JobWorker extends QueueProgram {
   #drawDeadLetters(): string | undefined {
     const { log, simulation } = this.operations;
     const { name } = (isDefaultLog(log) ? simulation.liveLogs[0] : log) ?? {};
-    return this.oneOf(name, name, undefined);
+    const drawn = this.oneOf(name, name, undefined);
+
+    // The named logs have the run's settings, and a compacted log is refused for dead letters.
+    const { cleanupPolicy = "delete" } = simulation.options.settings ?? {};
+    return cleanupPolicy === "delete" ? drawn : undefined;
   }
 
   async #behave({ host }: Run, { attempt, offset }: Job, leaseMs: number): Promise<void> {

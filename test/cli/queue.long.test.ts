@@ -233,6 +233,26 @@ describe("an operator", () => {
     await stdoutOf("log delete hooks --yes");
   });
 
+  it("asks before dead letters replace the values of a compacted log", async () => {
+    await stdoutOf("log create prices cleanup.policy=compact");
+    await logWith("bad-prices");
+    await stdoutOf("kv put tea old --log prices");
+    await stdoutOf(
+      "queue work q --log prices --max-attempts 1 --dead-letters bad-prices -e -- false",
+    );
+    await stdoutOf("kv put tea new --log prices");
+
+    expect(await run("queue redrive q --log prices")).toMatchObject({
+      code: 3,
+      stderr: expect.stringContaining("the log prices is compacted"),
+    });
+    expect(await stdoutOf("kv get tea --log prices")).toBe("new\n");
+
+    await stdoutOf("queue redrive q --log prices --yes");
+    expect(await stdoutOf("kv get tea --log prices")).toBe("old\n");
+    await stdoutOf("log delete prices --yes");
+  });
+
   it("accepts the loss of jobs that a trim has deleted", async () => {
     await stdoutOf("append --log mails lost");
     expect((await queueRows()).join()).toContain("has no worker for 1 job");

@@ -157,7 +157,7 @@ const ADMIN: Record<Exclude<keyof Admin, `${"promote" | "replace" | "update"}Mem
   ),
   deleteQueue: ofAdmin((admin, limit, { key }) => admin.deleteQueue(key, limit), queues, parkedJob),
   redriveQueue: ofAdmin(
-    (admin, limit, { key }) => admin.redriveQueue(key, limit),
+    (admin, limit, { key }) => admin.redriveQueue(key, { ...limit, overwrite: true }),
     values,
     async ({ key, offset, orders, witness }) => {
       const queue = orders.queue(key, { from: { offset } });

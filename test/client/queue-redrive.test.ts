@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import type { AppendInput } from "../../src/index.ts";
+import { type AppendInput, codecs } from "../../src/index.ts";
 import { LogTime } from "../../src/runtime/replica/guards/log-time.ts";
 import { numbered, startRig } from "./queue-rig.ts";
 
@@ -37,6 +37,7 @@ describe("admin.redriveQueue", () => {
       redriven: 1,
       skipped: 0,
       missingLogs: 0,
+      overwrites: false,
     });
 
     await written(2, "dead");
@@ -77,7 +78,7 @@ describe("admin.redriveQueue", () => {
     worker.crash();
     await letters.append(letter(1, "second"));
     expect(await admin.redriveQueue("billing", { dryRun: true })).toMatchObject({ redriven: 2 });
-    for (const wrong of [{ dryrun: true }, { dryRun: "yes" }, { from: 1 }]) {
+    for (const wrong of [{ dryrun: true }, { dryRun: "yes" }, { overwrite: "no" }, { from: 1 }]) {
       await expect(admin.redriveQueue("billing", wrong as never)).rejects.toMatchObject({
         code: "INVALID_ARGUMENT",
       });
@@ -87,6 +88,28 @@ describe("admin.redriveQueue", () => {
     expect(await values("orders")).toEqual(["first", "second"]);
     await client.logs.delete("dead");
     expect(await admin.redriveQueue("billing")).toMatchObject({ redriven: 0, missingLogs: 1 });
+  });
+
+  it("replaces a newer value in a compacted log only with `overwrite`", async () => {
+    const { admin, orders, worker } = await start({ key: "k", value: "old" });
+    worker.crash();
+    await orders.admin.changeSettings({ cleanupPolicy: "compact" });
+    const view = orders.view({ codec: codecs.text });
+    await view.put("k", "new");
+
+    await expect(admin.redriveQueue("billing")).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      outcome: "failed",
+      message: expect.stringContaining("the log orders is compacted"),
+      hint: expect.stringContaining("overwrite: true"),
+    });
+    const counted = await admin.redriveQueue("billing", { dryRun: true });
+    expect(counted).toMatchObject({ redriven: 1, overwrites: true });
+    expect(await view.get("k")).toBe("new");
+
+    await admin.redriveQueue("billing", { overwrite: true });
+    expect(await view.get("k")).toBe("old");
+    expect(await admin.redriveQueue("billing")).toMatchObject({ redriven: 0, overwrites: false });
   });
 
   it("does not take a log of letters whose time is ahead for a restored one", async () => {

@@ -1,4 +1,5 @@
 import type { Client, Log, QueueInfo } from "../../client/index.ts";
+import { overwritingText } from "../../client/queues/queue-redrive.ts";
 import { joinNames } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
@@ -18,7 +19,7 @@ export const redrive = defineCommand({
     "Appends the queue's dead letters to the log of its jobs, as new jobs. Each letter is sent\n" +
     "once, even if you interrupt or repeat the command. The letters stay in their log.\n" +
     "Every reader of the jobs' log gets these records a second time, so the command asks first\n" +
-    "if it finds another queue or group there.",
+    "if it finds another queue or group there, or if that log is compacted.",
   positionals: { queue: { required: true, describe: "Name of the queue" } },
   flags: {
     from: { describe: "Skip the letters before this offset or @time, also in later runs" },
@@ -38,7 +39,8 @@ export const redrive = defineCommand({
       const source = queue.source ?? log.name;
 
       let result = await log.admin.redriveQueue(name, { from, dryRun: true });
-      const effects = result.redriven === 0 ? [] : await sideEffects(client, log, queue, args);
+      const effects = result.redriven === 0 ? [] : await otherReaders(client, log, queue, args);
+      if (result.overwrites) effects.push(overwritingText(source));
       for (const effect of effects) say(`warning: ${effect}`);
 
       if (!dryRun && result.redriven > 0) {
@@ -46,7 +48,7 @@ export const redrive = defineCommand({
         if (effects.length > 0 && !args.yes) {
           await confirm(question, "nothing was sent back", "--yes sends without a question");
         }
-        result = await log.admin.redriveQueue(name, { from });
+        result = await log.admin.redriveQueue(name, { from, overwrite: result.overwrites });
       }
 
       const { missingLogs, redriven, skipped } = result;
@@ -67,18 +69,18 @@ export const redrive = defineCommand({
 });
 
 /**
- * Returns warnings about the side effects of appending dead letters (copies of jobs that failed for
- * good) to the log of jobs again. Other readers of that log also receive them, and in a compacted
- * log they replace newer records with the same key.
+ * Returns warnings about the other readers of the log of jobs, which also receive the dead letters
+ * (copies of jobs that failed for good) that are appended to it.
  */
-async function sideEffects(
+async function otherReaders(
   client: Client,
   log: Log,
   queue: QueueInfo,
   args: LogCommandArguments,
-): Promise<readonly string[]> {
+): Promise<string[]> {
   const source = queue.source ? client.log(queue.source) : log;
-  const { cleanupPolicy } = await source.admin.settings();
+  // A handle learns the id of its log with its first call.
+  await source.admin.settings();
 
   const effects: string[] = [];
   const others = (await askAllReaders(args, (gap) => effects.push(gap)))
@@ -88,12 +90,6 @@ async function sideEffects(
     );
   if (others.length > 0) {
     effects.push(`${joinNames(others.map(readerText))} will get these records again`);
-  }
-
-  if (cleanupPolicy.includes("compact")) {
-    effects.push(
-      `the log ${source.name} is compacted, so each letter replaces the newest record of its key`,
-    );
   }
   return effects;
 }

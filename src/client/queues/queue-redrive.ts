@@ -14,6 +14,7 @@ import { Scope, sleep, within } from "../../common/scope.ts";
 import type { QueueInfo } from "../../answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
 import { headersToStore } from "../../wire/records/header-map.ts";
+import { confirmedSettings } from "../admin/settings.ts";
 import { kindOf } from "../shown-values.ts";
 import {
   CALL_OPTIONS,
@@ -37,11 +38,14 @@ export interface RedriveOptions extends CallOptions {
   readonly from?: From | undefined;
   /** Counts the dead letters, and appends nothing. */
   readonly dryRun?: boolean | undefined;
+  /** Allows a compacted log of jobs, in which each letter replaces the newest record of its key. */
+  readonly overwrite?: boolean | undefined;
 }
 
 const REDRIVE_OPTIONS: Names<RedriveOptions> = {
   from: FROM_NAMES,
   dryRun: "boolean",
+  overwrite: "boolean",
   ...CALL_OPTIONS,
 };
 
@@ -55,6 +59,8 @@ export interface RedriveResult {
   readonly skipped: number;
   /** The number of dead-letter logs that have been deleted, or that the caller may not see. */
   readonly missingLogs: number;
+  /** True if the jobs go to a compacted log, which needs the option `overwrite`. */
+  readonly overwrites: boolean;
 }
 
 /** A log of dead letters. The letters from offset `first` up to `end` are still to be sent. */
@@ -88,11 +94,13 @@ const LETTERS_AT_ONCE = 1000;
  */
 export function checkRedriveOptions(options: RedriveOptions): void {
   rejectUnknownOptions("redriveQueue()", options, REDRIVE_OPTIONS);
-  const { dryRun = false, from } = options;
-  if (typeof dryRun !== "boolean") {
-    throw invalid(`dryRun is ${kindOf(dryRun)}`, "give true or false");
+  for (const name of ["dryRun", "overwrite"] as const) {
+    const { [name]: given = false } = options;
+    if (typeof given !== "boolean") {
+      throw invalid(`${name} is ${kindOf(given)}`, "give true or false");
+    }
   }
-  checkFrom(from);
+  checkFrom(options.from);
 }
 
 /** One call of `redriveQueue`. */
@@ -110,6 +118,8 @@ export class Redrive {
   readonly #seen = new Set<string>();
   /** True once a letter may have been appended to the source. */
   #hasSent = false;
+  /** Whether the source is compacted. Undefined until there is a letter to send. */
+  #overwrites: boolean | undefined;
 
   constructor(context: ClientContext, name: string, queue: QueueInfo, options: RedriveOptions) {
     const { source } = queue;
@@ -142,7 +152,8 @@ export class Redrive {
       throw withOutcome(error, this.#hasSent && isTransient(error));
     }
 
-    return { redriven, skipped, missingLogs: this.#logIds.length - logs.length };
+    const missingLogs = this.#logIds.length - logs.length;
+    return { redriven, skipped, missingLogs, overwrites: this.#overwrites ?? false };
   }
 
   /**
@@ -207,8 +218,11 @@ export class Redrive {
     let sourceMs: number | undefined;
     let count = 0;
     for await (const letters of this.#letters(log, log.first, log.end)) {
+      if (letters.length === 0) continue;
+      this.#overwrites ??= await this.#checkOverwriting();
+
       if (this.#options.dryRun === true) count += letters.length;
-      else if (letters.length > 0) {
+      else {
         sourceMs = await this.#waitUntilAfter(letters, sourceMs ?? (await askSourceMs()));
         this.#hasSent = true;
         count += (await Promise.all(letters.map(send))).filter(Boolean).length;
@@ -216,6 +230,22 @@ export class Redrive {
     }
 
     return count;
+  }
+
+  /**
+   * Returns whether the source is compacted, so that an old job would replace a newer value.
+   * @throws LogError INVALID_ARGUMENT if it would, and the caller has not allowed that
+   */
+  async #checkOverwriting(): Promise<boolean> {
+    const { cleanupPolicy } = await confirmedSettings(this.#source, this.#call);
+    if (cleanupPolicy === "delete") return false;
+
+    const { dryRun, overwrite } = this.#options;
+    if (dryRun === true || overwrite === true) return true;
+    throw invalid(
+      overwritingText(this.#source.binding.name),
+      "nothing was sent back; give overwrite: true if the old jobs may replace newer values",
+    );
   }
 
   /**
@@ -304,6 +334,11 @@ function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint
   const kept = stored.slice(0, own).filter(({ name }) => name !== RUN_AT_HEADER);
   const pairs = kept.map((header) => [header.name, header.value]);
   return { key, value, headers: pairs as unknown as AppendInput["headers"], createTime };
+}
+
+/** Says what a redrive does to the compacted log `source`. */
+export function overwritingText(source: string): string {
+  return `the log ${source} is compacted, so each letter replaces the newest record of its key`;
 }
 
 function producerIn({ names }: NamesResponse, name: string): WireName | undefined {

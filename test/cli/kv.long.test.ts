@@ -74,6 +74,20 @@ describe("kv", () => {
     expect(await kv("watch", "w/", "-o", from, "-n", "2")).toBe("put\tw/a\t1\ndel\tw/a\n");
   });
 
+  it("fails at a key that is not UTF-8, unless the prefix leaves it out", async () => {
+    await single.balsa(["log", "create", "raw", "cleanup.policy=compact"]);
+    const input = Buffer.from("a=1\nb\xff=2\nc=3\n", "latin1");
+    await single.balsa(["append", "--log", "raw", "-K", "="], { input });
+
+    for (const words of [["ls"], ["watch", "-o", "0", "-n", "2"]]) {
+      const { code, stderr } = await single.balsa(["kv", ...words, "--log", "raw"]);
+      expect([code, stderr]).toEqual([3, expect.stringContaining("offset 1 is not UTF-8")]);
+      expect(stderr).toContain("`balsa tail -o 1 -n 1 --json --log raw`");
+      expect(stderr).not.toContain("onUndecodable");
+    }
+    expect(await kv("ls", "c", "--log", "raw")).toBe("c\n");
+  });
+
   it("explains how to use it if the log is not compacted by key", async () => {
     await single.balsa(["config", "set", "cleanup.policy=delete"]);
     const { code, stderr } = await single.balsa(["kv", "get", "a"]);

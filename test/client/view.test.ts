@@ -1,7 +1,14 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
-import { type Client, codecs, connect, type KeyChange, type View } from "../../src/index.ts";
+import {
+  type Client,
+  codecs,
+  connect,
+  type KeyChange,
+  type LogRecord,
+  type View,
+} from "../../src/index.ts";
 import { encodeRecordBatch } from "../../src/wire/records/record-batch.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
 import type { FakeNode } from "../support/fake-node.ts";
@@ -142,20 +149,43 @@ describe("a view", () => {
     await expect(entries(services, "other")).rejects.toMatchObject(refusal);
   });
 
-  it("does not show records without a key, or with a key that is not text", async () => {
-    const binary = { key: Buffer.from([0xff]), value: Buffer.from("1"), headers: [] };
-    const payload = encodeRecordBatch([record("no key"), binary, record("1", "a")]);
-    const batch = { payload, recordCount: 3, producer: undefined };
-    await new Promise((resolve) => node.append(batch, resolve));
-    expect(await entries(view)).toEqual(["2 a=1"]);
-  });
+  describe("with a key that is not UTF-8", () => {
+    const refusal = {
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining("the key at offset 1 is not UTF-8"),
+      hint: expect.stringContaining("onUndecodable"),
+    };
 
-  it("does not decode the value of a key that is not text", async () => {
-    const binary = { key: Buffer.from([0xff]), value: Buffer.from("{"), headers: [] };
-    const payload = encodeRecordBatch([binary, record("1", "a")]);
-    const batch = { payload, recordCount: 2, producer: undefined };
-    await new Promise((resolve) => node.append(batch, resolve));
-    expect(await entries(client.view({ codec: codecs.json<string>() }))).toEqual(["1 a=1"]);
+    beforeEach(async () => {
+      const binary = { key: Buffer.from([0x62, 0xff]), value: Buffer.from("{"), headers: [] };
+      const payload = encodeRecordBatch([record("no key"), binary, record("1", "a")]);
+      const batch = { payload, recordCount: 3, producer: undefined };
+      await new Promise((resolve) => node.append(batch, resolve));
+    });
+
+    it("fails to list and to watch", async () => {
+      await expect(entries(view)).rejects.toMatchObject(refusal);
+      await expect(entries(view, "b")).rejects.toMatchObject(refusal);
+      const changes = view.watch({ from: 0 })[Symbol.asyncIterator]();
+      await expect(changes.next()).rejects.toMatchObject(refusal);
+    });
+
+    it("passes its raw record to onUndecodable, but no record without a key", async () => {
+      const seen: unknown[] = [];
+      const onUndecodable = ({ offset, value }: LogRecord) => seen.push([offset, value?.[0]]);
+
+      for await (const [key] of view.entries({ onUndecodable })) seen.push(key);
+      for await (const { key } of view.watch({ from: 0, to: 3, onUndecodable })) seen.push(key);
+
+      expect(seen).toEqual([[1, 0x7b], "a", [1, 0x7b], "a"]);
+    });
+
+    it("lists and watches a prefix that leaves it out", async () => {
+      expect(await entries(view, "a")).toEqual(["2 a=1"]);
+      const keys: string[] = [];
+      for await (const { key } of view.watch({ from: 0, to: 3, prefix: "a" })) keys.push(key);
+      expect(keys).toEqual(["a"]);
+    });
   });
 
   it("keeps its position when a list fails, so a watch misses nothing", async () => {

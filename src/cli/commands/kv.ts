@@ -1,4 +1,4 @@
-import type { ChangeOptions, Log, View } from "../../client/index.ts";
+import type { ChangeOptions, Log, LogError, LogRecord, View } from "../../client/index.ts";
 import { MAX_RECORD_BYTES } from "../../common/limits.ts";
 import { type LogCommandArguments, logFlags, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand, integer } from "../command.ts";
@@ -111,7 +111,7 @@ export const ls = defineCommand({
     const { prefix = "", values, writeOut } = args;
     await withView(args, async (view) => {
       const print = new Printer(writeOut);
-      for await (const [key, value, offset] of view.entries({ prefix })) {
+      for await (const [key, value, offset] of view.entries({ prefix, onUndecodable })) {
         print.line(() => ({ key, value: bytesJson(value), offset }), values ? [key, value] : [key]);
         await print.output.flushWhenFull();
       }
@@ -144,7 +144,8 @@ export const watch = defineCommand({
       const print = new Printer(writeOut);
       let left = count;
       try {
-        for await (const { type, key, value, offset } of view.watch({ prefix, from })) {
+        const changes = view.watch({ prefix, from, onUndecodable });
+        for await (const { type, key, value, offset } of changes) {
           const object = () => ({ type, key, value: value && bytesJson(value), offset });
           print.line(object, value === null ? [type, key] : [type, key, value]);
           if (--left === 0) break;
@@ -169,6 +170,11 @@ function withView<T>(args: LogCommandArguments, use: (view: View) => Promise<T>)
     await using view = log.view();
     return await use(view);
   });
+}
+
+/** The library's default would advise an option that the command does not have. */
+function onUndecodable(_record: LogRecord, error: LogError): never {
+  throw error;
 }
 
 function onlyIf(ifOffset: number | null | undefined): ChangeOptions {

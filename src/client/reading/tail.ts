@@ -1,4 +1,4 @@
-import { copyError, LogError } from "../../common/errors.ts";
+import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { Scope } from "../../common/scope.ts";
 import { iterateFrames } from "../../wire/records/frame-records.ts";
@@ -58,7 +58,7 @@ export interface InnerTailOptions<V> extends PlainTailOptions<V> {
   readonly newestOnly?: boolean | undefined;
   /** Refuses a start time after which compaction may have dropped a tombstone. */
   readonly needsDeletions?: boolean | undefined;
-  /** Skips records whose key is not a string, without decoding them. Requires a codec. */
+  /** Skips records without a key, and cannot decode a key that is not UTF-8. Requires a codec. */
   readonly textKeysOnly?: boolean | undefined;
   /**
    * Joins the messages that arrived while the loop was busy into one array. Without this, a loop
@@ -292,9 +292,10 @@ export class TailIterator<V> implements Tail<V> {
     for (const record of records) {
       if (record !== records[0] && this.#slice.isOver) await this.#slice.next();
       signal.throwIfAborted();
-      if (textKeysOnly === true && typeof record.key !== "string") continue;
+      if (textKeysOnly === true && record.key === null) continue;
 
       try {
+        if (textKeysOnly === true && typeof record.key !== "string") throw binaryKey(record);
         decoded.push(decodeInPlace(record, codec));
       } catch (thrown) {
         if (decoded.length > 0) yield decoded;
@@ -699,6 +700,13 @@ export class TailIterator<V> implements Tail<V> {
 function* inParts<T>(items: T[], maxLength: number): Generator<T[]> {
   if (items.length <= maxLength) yield items;
   else for (let at = 0; at < items.length; at += maxLength) yield items.slice(at, at + maxLength);
+}
+
+function binaryKey({ offset }: LogRecord): LogError {
+  return invalid(
+    `the key at offset ${offset} is not UTF-8`,
+    `\`balsa tail -o ${offset} -n 1 --json\` shows it; give a prefix that leaves it out`,
+  );
 }
 
 function refuseUndecodable(_record: LogRecord, error: LogError): never {

@@ -107,8 +107,8 @@ export type KeyChange<V = Uint8Array> =
 
 /**
  * Presents a log with compaction or `key.index` as a map from keys to values. The nodes know where
- * the newest record of each key is, so a view does not keep the keys in memory. A view shows only
- * keys that are valid UTF-8.
+ * the newest record of each key is, so a view does not keep the keys in memory. `entries` and
+ * `watch` treat a key that is not UTF-8 like a value that they cannot decode.
  */
 export interface View<V = Uint8Array> extends AsyncDisposable {
   get(key: string, options?: GetOptions): Promise<V | undefined>;

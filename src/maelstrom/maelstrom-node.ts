@@ -9,6 +9,7 @@ import {
   malformed,
   type WorkbenchMessage,
   parseMessage,
+  refuseLargeNumbers,
   textField,
   textsField,
   unavailable,
@@ -160,6 +161,8 @@ export class MaelstromNode {
       if (kind === undefined) {
         throw new WorkbenchError(CODES.notSupported, `"${message.type}" is not supported`);
       }
+      refuseLargeNumbers(message.body);
+
       const running = this.#running;
       if (running === undefined) throw unavailable("not initialised: init comes first");
 

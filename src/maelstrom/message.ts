@@ -66,6 +66,28 @@ export function parseJson(line: string): unknown {
 }
 
 /**
+ * Refuses a number that `JSON.parse` may have rounded, because two different ones would be equal.
+ * @throws WorkbenchError
+ */
+export function refuseLargeNumbers(body: Body): void {
+  for (const [name, field] of Object.entries(body)) {
+    // Recursion would overflow the stack at a deeply nested value.
+    const open: unknown[] = [field];
+    while (open.length > 0) {
+      const value = open.pop();
+      if (typeof value === "object" && value !== null) {
+        for (const inner of Object.values(value)) open.push(inner);
+      } else if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) {
+        throw malformed(
+          `"${name}" has a number beyond ±${Number.MAX_SAFE_INTEGER}, which would lose digits: ` +
+            "send it as a string",
+        );
+      }
+    }
+  }
+}
+
+/**
  * Returns the field, which may be any JSON value, including `null`.
  * @throws WorkbenchError if the field is missing
  */

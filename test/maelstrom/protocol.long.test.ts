@@ -71,6 +71,26 @@ describe("a lone node", () => {
     ]);
   });
 
+  it("refuses a number that it would round, and keeps the largest exact one", async () => {
+    const write = (value: string) =>
+      request("c1", { type: "write", msg_id: 1, key: 1, value: "?" }).replace('"?"', value);
+    const tooLarge = ["9007199254740993", '{"a":[-9007199254740993]}', "1e999"];
+
+    const said = await speak([
+      INIT,
+      write('[9007199254740991,0.5,"9007199254740993"]'),
+      ...tooLarge.map(write),
+      request("c1", { type: "read", msg_id: 2, key: 1 }),
+    ]);
+
+    const text = expect.stringMatching(/^"value" has a number .*: send it as a string$/);
+    expect(answersTo(said, "c1")).toEqual([
+      { type: "write_ok" },
+      ...tooLarge.map(() => ({ type: "error", code: 12, text })),
+      { type: "read_ok", value: [Number.MAX_SAFE_INTEGER, 0.5, "9007199254740993"] },
+    ]);
+  });
+
   it("serves kafka with a log and a committed offset for each key", async () => {
     const of = (type: string, fields: object, msgId: number) =>
       request("c1", { type, msg_id: msgId, ...fields });

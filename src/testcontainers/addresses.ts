@@ -48,8 +48,11 @@ export class Addresses {
   readonly #ports: readonly number[];
   readonly #isLocal: boolean;
 
-  /** `ports` has three ports for each node. */
-  constructor(cluster: string, engine: EngineHost, ports: readonly number[], isBehindNat = false) {
+  /**
+   * @param ports has three ports for each node
+   * @param isOnAll whether a remote engine publishes them on all its interfaces
+   */
+  constructor(cluster: string, engine: EngineHost, ports: readonly number[], isOnAll = false) {
     this.nodes = Array.from({ length: ports.length / 3 }, (_, at) => `n${at + 1}`);
     this.#cluster = cluster;
     this.#ports = ports;
@@ -59,7 +62,7 @@ export class Addresses {
     this.#isLocal = isThisMachine(ip);
     this.host = this.#isLocal ? "127.0.0.1" : ip;
     if (this.#isLocal) this.publishedOn = this.host;
-    else this.publishedOn = isBehindNat ? "" : addressOf(engine);
+    else this.publishedOn = isOnAll ? "" : addressOf(engine);
   }
 
   ports(node: string): Ports {

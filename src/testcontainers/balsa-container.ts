@@ -1,9 +1,8 @@
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import type { StartedNetwork } from "testcontainers";
-import { warn } from "../client/client-warnings.ts";
 import { shownOption } from "../client/shown-values.ts";
-import { invalid } from "../common/errors.ts";
+import { invalid, type LogError } from "../common/errors.ts";
 import type { LogSettings } from "../common/log-settings.ts";
 import { checkSize } from "../testing/arguments.ts";
 import { checkTimers } from "../server/real-timers.ts";
@@ -119,6 +118,7 @@ export class BalsaContainer extends library.GenericContainer {
   #nodes = 1;
   #config: Config = {};
   #settings: Partial<LogSettings> | undefined;
+  #isOnAllInterfaces = false;
 
   /** @param image an image of deploy/Dockerfile; by default, one of the installed package */
   constructor(image?: string) {
@@ -159,6 +159,15 @@ export class BalsaContainer extends library.GenericContainer {
       );
     }
     this.#baseImage = checkImage(image);
+    return this;
+  }
+
+  /**
+   * Publishes the nodes, which have no TLS, on all interfaces of an engine on another machine. An
+   * engine behind NAT needs this. An engine on this machine still publishes only on loopback.
+   */
+  withAllRemoteInterfaces(): this {
+    this.#isOnAllInterfaces = true;
     return this;
   }
 
@@ -203,33 +212,25 @@ export class BalsaContainer extends library.GenericContainer {
     }
 
     const engine = await findEngine();
-    let isBehindNat = false;
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#start(engine, isBehindNat);
+        return await this.#start(engine);
       } catch (thrown) {
         // Another job may take a port first. The engine reports that as any other fault of its own.
         const { statusCode, message } = thrown as Error & { readonly statusCode?: number };
-        if (statusCode !== 500 || attempt === START_ATTEMPTS) throw thrown;
-
-        if (cannotBindAddress(engine.info.containerRuntime, message)) {
-          isBehindNat = true;
-          warn(
-            "BalsaContainer: the engine cannot bind the address at which it is reached, so it " +
-              "publishes the nodes without TLS on all its interfaces; keep strangers out with a " +
-              `firewall. The engine says: ${message}`,
-          );
-        }
+        if (statusCode !== 500) throw thrown;
+        if (cannotBindAddress(engine.info.containerRuntime, message)) throw behindNat(message);
+        if (attempt === START_ATTEMPTS) throw thrown;
       }
     }
   }
 
-  async #start(engine: Engine, isBehindNat: boolean): Promise<StartedBalsaContainer> {
+  async #start(engine: Engine): Promise<StartedBalsaContainer> {
     // Older versions of Testcontainers leave `autoRemove` undefined.
     const resources = new Resources(engine, !(this.autoRemove ?? true));
     let cluster: StartedBalsaContainer | undefined;
     try {
-      const plan = await this.#plan(resources, isBehindNat);
+      const plan = await this.#plan(resources);
       const timeoutMs = this.startupTimeoutMs ?? STARTUP_TIMEOUT_MS;
       const starts = plan.addresses.nodes.map((node) => this.#startNode(node, plan, timeoutMs));
 
@@ -250,14 +251,15 @@ export class BalsaContainer extends library.GenericContainer {
     }
   }
 
-  async #plan(resources: Resources, isBehindNat: boolean): Promise<Plan> {
+  async #plan(resources: Resources): Promise<Plan> {
     const { engine, name } = resources;
     const pull = { force: this.pullPolicy.shouldPull(), platform: this.createOpts.platform };
     if (this.#image !== undefined) await pulled(engine, this.#image, pull);
     const image = this.#image ?? (await installedImage(engine, this.#baseImage, pull));
 
     const ports = await resources.reservePorts(3 * this.#nodes);
-    const addresses = new Addresses(name, engine.info.containerRuntime, ports, isBehindNat);
+    const { containerRuntime } = engine.info;
+    const addresses = new Addresses(name, containerRuntime, ports, this.#isOnAllInterfaces);
     const peers = new PeerNetworks(resources, addresses);
     await peers.network();
     const isShared = this.networkMode !== undefined;
@@ -274,6 +276,14 @@ export class BalsaContainer extends library.GenericContainer {
     if (plan.isShared && this.#image !== undefined) await node.chooseAlias();
     return node;
   }
+}
+
+function behindNat(engineError: string): LogError {
+  return invalid(
+    `the engine cannot bind the address at which it is reached, as behind NAT: ${engineError}`,
+    "if a firewall keeps strangers out, call withAllRemoteInterfaces(), which publishes the " +
+      "nodes without TLS on all the engine's interfaces",
+  );
 }
 
 function isStream(source: unknown): source is Readable {

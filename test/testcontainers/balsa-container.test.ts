@@ -55,13 +55,13 @@ describe("BalsaContainer", () => {
     ["docker", false, "192.0.2.1", "192.0.2.1", "n1=192.0.2.1:1"],
     ["docker", true, "192.0.2.1", "", "n1=192.0.2.1:1"],
   ])(
-    "chooses the addresses for an engine at %s (NAT: %s)",
-    (host, isBehindNat, address, published, advertised) => {
+    "chooses the addresses for an engine at %s (all interfaces: %s)",
+    (host, isOnAll, address, published, advertised) => {
       const hostIps = [
         { address: "::1", family: 6 },
         { address, family: 4 },
       ];
-      const addresses = new Addresses("c", { host, hostIps }, [1, 2, 3], isBehindNat);
+      const addresses = new Addresses("c", { host, hostIps }, [1, 2, 3], isOnAll);
       expect(addresses.publishedOn).toBe(published);
       expect(addresses.environment("n1", false)["BALSA_CLIENTS"]).toBe(advertised);
     },

@@ -18,7 +18,12 @@ const TAKEN = `Bind for ${IP}:9000 failed: port is already allocated`;
 const ACCEPTED = "accepted";
 
 /** Starts a node on a mock engine, which answers the attempts with these errors. */
-async function startOn(host: string, errors: readonly string[], address = IP) {
+async function startOn(
+  host: string,
+  errors: readonly string[],
+  address = IP,
+  container = new BalsaContainer("balsa"),
+) {
   const none = async () => [];
   const dockerode = { listNetworks: none, listContainers: none, version: async () => ({}) };
   const info = { containerRuntime: { host, hostIps: [{ address, family: 4 }] } };
@@ -35,7 +40,7 @@ async function startOn(host: string, errors: readonly string[], address = IP) {
   }
   vi.spyOn(library.GenericContainer.prototype, "start").mockImplementation(start as never);
 
-  const end = await new BalsaContainer("balsa").start().catch(({ message }: Error) => message);
+  const end = await container.start().catch(({ message }: Error) => message);
   return { end, interfaces, warnings: warn.mock.calls.map(([text]) => text) };
 }
 
@@ -70,12 +75,22 @@ describe("the ports of a BalsaContainer", () => {
     `listen tcp ${IP}:9000: bind: The requested address is not valid in its context.`,
     `cannot listen on the TCP port: listen tcp4 ${IP}:9000: bind: cannot assign requested address`,
     `Failed to bind port 9000 (Cannot assign requested address) for option '-t ${IP}/9000-9000'`,
-  ])("are published on all interfaces, with a warning, after: %s", async (error) => {
-    expect(await startOn("docker", [error])).toEqual({
-      end: ACCEPTED,
-      interfaces: [IP, ""],
-      warnings: [expect.stringContaining("without TLS on all its interfaces")],
-    });
+  ])("are not published elsewhere, and the error names the opt-in, after: %s", async (error) => {
+    const result = await startOn("docker", [error]);
+
+    expect(result).toEqual({ end: expect.stringContaining(error), interfaces: [IP], warnings: [] });
+    expect(result.end).toContain("withAllRemoteInterfaces()");
+  });
+
+  it.each([
+    [IP, ""],
+    ["127.0.0.1", "127.0.0.1"],
+  ])("of an engine at %s are published on '%s' after the opt-in", async (address, published) => {
+    const container = new BalsaContainer("balsa").withAllRemoteInterfaces();
+
+    const result = await startOn("docker", [], address, container);
+
+    expect(result).toEqual({ end: ACCEPTED, interfaces: [published], warnings: [] });
   });
 
   it("stay on loopback if the engine is on this machine", async () => {

@@ -89,6 +89,7 @@ export const rescue = defineCommand({
           logs,
           lost,
           deleted,
+          journaled: plan.journaled,
           warnings: [
             ...plan.gaps,
             ...plan.unchecked,
@@ -178,6 +179,10 @@ function planText(survivors: readonly Survivor[], plan: RescuePlan): string {
     ...plan.deleted.map(
       ({ id, name, why: reason }) =>
         `- The earlier log ${name} (${id}) does not come back: ${reason}.`,
+    ),
+    ...plan.journaled.map(
+      ({ name, path: folder }) =>
+        `- The journal's records of the log ${name} stay in ${folder}, until you delete it.`,
     ),
     ...plan.gaps.map((text) => `- INCOMPLETE: ${text}.`),
     ...plan.unchecked.map((text) => `- REMOTE: ${text}.`),

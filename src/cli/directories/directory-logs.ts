@@ -1,8 +1,8 @@
-import { dirname } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { partitionsOf, storedName } from "../../common/partition-name.ts";
 import { namesText } from "../../common/topics.ts";
-import { nameOf } from "../../storage/disk/layout.ts";
+import { cipherIdOfCut, nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import type { Journals } from "../../storage/recovery/journal-scan.ts";
@@ -81,6 +81,9 @@ export function reportPartial(path: string, what: string): void {
 /** Returns the id from which the log in or around `path` derives its cipher keys. */
 export async function logIdAt(path: string): Promise<LogId> {
   for (const directory of [path, dirname(path), dirname(dirname(path))]) {
+    const ofCut = cipherIdOfCut(basename(resolve(directory)));
+    if (ofCut !== undefined) return ofCut;
+
     const identity = await storedIdentity(nodeFileSystem, directory);
     if (identity !== undefined) return identity.log?.cipherId ?? (identity.log ?? DEFAULT_LOG).id;
   }

@@ -1,9 +1,10 @@
 // The intact entries after a lost one cannot stay in the log, and may have no other copy. So a
 // rescue keeps them as segments in a folder `cut-…`, which `balsa dump` reads.
 import type { Frame } from "../../common/frame.ts";
+import type { LogRef } from "../../common/log-id.ts";
 import { type FileSystem, withFile } from "../../storage/disk/file-system.ts";
 import { copyFiles, exists } from "../../storage/disk/files.ts";
-import { join, keptCutName, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
+import { directoryOf, join, keptCutName, LOG_DIRECTORY } from "../../storage/disk/layout.ts";
 import { segmentStem } from "../../storage/log/segment-files.ts";
 import type { LogPlace, OpenedLog } from "./opened-log.ts";
 
@@ -16,7 +17,7 @@ export function keepCutSegments({ log, place, ports }: OpenedLog, index: number)
     .map(({ file }) => file.replace(/log$/, ""));
   const isCut = (name: string) => stems.some((stem) => name.startsWith(stem));
 
-  return keep(fileSystem, place, index, (folder) =>
+  return keep(fileSystem, keptPath(place, index), (folder) =>
     copyFiles(fileSystem, join(place.path, LOG_DIRECTORY), folder, isCut),
   );
 }
@@ -29,8 +30,20 @@ export async function keepStrandedFrames(
 ): Promise<void> {
   const [first] = frames;
   if (first === undefined) return;
+  await keepFrames(fileSystem, keptPath(place, first.header.index), frames);
+}
 
-  await keep(fileSystem, place, first.header.index, async (folder) => {
+/** Returns the folder in `place` for the entries from `index` on, of its own log or of `log`. */
+export function keptPath({ identity, path }: LogPlace, index: number, log?: LogRef): string {
+  return join(path, keptCutName(index, identity.cluster.clusterId, log));
+}
+
+export function keepFrames(
+  fileSystem: FileSystem,
+  path: string,
+  frames: readonly Frame[],
+): Promise<void> {
+  return keep(fileSystem, path, async (folder) => {
     for (const [name, chunks] of segmentsOf(frames)) {
       await withFile(fileSystem, join(folder, name), "create", (file) =>
         file.writeAndSync(chunks, 0),
@@ -61,11 +74,9 @@ function segmentsOf(frames: readonly Frame[]): ReadonlyMap<string, readonly Uint
 /** The folder gets its name only when it is complete, so a repeated rescue can leave it alone. */
 async function keep(
   fileSystem: FileSystem,
-  { identity, path }: LogPlace,
-  index: number,
+  kept: string,
   fill: (folder: string) => Promise<void>,
 ): Promise<void> {
-  const kept = join(path, keptCutName(index, identity.cluster.clusterId));
   if (await exists(fileSystem, kept)) return;
 
   const unfinished = `${kept}.new`;
@@ -74,5 +85,5 @@ async function keep(
   await fill(unfinished);
 
   await fileSystem.rename(unfinished, kept);
-  await fileSystem.syncDirectory(path);
+  await fileSystem.syncDirectory(directoryOf(kept));
 }

@@ -27,6 +27,8 @@ import { type NewLog, readerControls, stoppedGroupWarnings } from "../offline-en
 import { queueWarnings } from "../offline-queues.ts";
 import { compareDisks } from "./evidence.ts";
 import { clusterOfAll, identityIn, type JoinedIdentity, newCluster, retire } from "./identities.ts";
+import { findJournaledRecords, type JournaledRecords } from "./journaled-records.ts";
+import { keepFrames } from "./kept-entries.ts";
 import { type LogChoice, LogRescue } from "./log-rescue.ts";
 import {
   descriptorOf,
@@ -67,6 +69,8 @@ export interface RescuePlan extends LogChoice {
   readonly lost: readonly (LeftOutLog & { readonly isEmptied?: true })[];
   /** The logs that a directory still holds although the catalogue has deleted them. */
   readonly deleted: readonly LeftOutLog[];
+  /** The folders for the records of the journal that no rescued log takes. */
+  readonly journaled: readonly Omit<JournaledRecords, "frames">[];
   /** One warning for each log in which the rescue stops consumer groups. */
   readonly stopped: readonly string[];
   /** Warnings about queues that cannot continue or that lose dead letters. */
@@ -86,6 +90,7 @@ export interface RescuePlan extends LogChoice {
 
 interface Decided extends NamedPlan {
   readonly main: LogRescue;
+  readonly journaled: readonly JournaledRecords[];
 }
 
 /**
@@ -185,7 +190,8 @@ export class Rescue {
 
     const retention = retentionWarnings([{ ...DEFAULT_LOG, rescue: main }, ...kept]);
     const warnings = { stopped, queues, gaps, retention, unchecked: all.flatMap(remoteWarnings) };
-    return { ...main.choice, majority, isComplete, logs, lost, deleted, ...warnings };
+    const journaled = decided.journaled.map(({ name, path }) => ({ name, path }));
+    return { ...main.choice, majority, isComplete, logs, lost, deleted, journaled, ...warnings };
   }
 
   /** Carries out the rescue, and returns the id of the new cluster. */
@@ -203,6 +209,9 @@ export class Rescue {
       }
     }
     await retire(fileSystem, path, "its rescue was interrupted; next: run `balsa rescue` again");
+
+    // This comes first, because a repeated rescue no longer finds a renewed log among the lost.
+    for (const one of decided.journaled) await keepFrames(fileSystem, one.path, one.frames);
 
     let hasLogs: true | undefined;
     const { nodeId, diskId } = await main.renew(main.place, async (node) => {
@@ -233,7 +242,10 @@ export class Rescue {
       }
 
       const { deleted, kept, lost } = await planNamedLogs(this.#ports, main, this.#copies);
-      return { main, deleted, ...completeTopics([...kept, ...lost], main.state.catalogue.created) };
+      const plan = { deleted, ...completeTopics([...kept, ...lost], main.state.catalogue.created) };
+      const { fileSystem } = this.#ports;
+      const journaled = await findJournaledRecords(fileSystem, main, plan, this.#copies);
+      return { ...plan, journaled, main };
     })();
     return this.#decided;
   }

@@ -1,3 +1,5 @@
+import type { LogId, LogRef } from "../../common/log-id.ts";
+
 /** Names in a data directory. */
 export const LOCK_FILE = "LOCK";
 /** The name prefix of the sockets of processes that hold or request the directory's lock. */
@@ -85,13 +87,25 @@ export function precedesIdentity(name: string): boolean {
   return isClaim(name) || name.startsWith("node.ndjson");
 }
 
-/** The id of the old cluster tells the folder from that of an earlier rescue. */
-export function keptCutName(index: number, clusterId: string): string {
-  return `${KEPT_CUT_PREFIX}${index}-${clusterId.slice(0, 8)}`;
+const KEPT_CUT = /^cut-\d+-[0-9a-f]{8}(?:_(\d+-[0-9a-f]{16})(?:_(\d+-[0-9a-f]{16}|))?)?(?:\.new)?$/;
+
+/**
+ * The id of the old cluster tells the folder from that of an earlier rescue.
+ * @param log is given for a folder outside the directory of its log, whose keys depend on its ids
+ */
+export function keptCutName(index: number, clusterId: string, log?: Omit<LogRef, "name">): string {
+  const own = `${KEPT_CUT_PREFIX}${index}-${clusterId.slice(0, 8)}`;
+  return [own, log?.id, log?.cipherId].filter((part) => part !== undefined).join("_");
 }
 
 export function isKeptCut(name: string): boolean {
-  return /^cut-\d+-[0-9a-f]{8}(\.new)?$/.test(name);
+  return KEPT_CUT.test(name);
+}
+
+/** Returns the id from which the records in this folder derive their keys, if the name has it. */
+export function cipherIdOfCut(name: string): LogId | undefined {
+  const [, id, cipherId] = KEPT_CUT.exec(name) ?? [];
+  return cipherId ?? id;
 }
 
 /** Whether this is the name of a socket of the lock. */

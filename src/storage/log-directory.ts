@@ -18,6 +18,7 @@ import {
   pairOf,
   REMOTE_CACHE_DIRECTORY,
   SNAPSHOT_DIRECTORY,
+  STATE_MARK_FILE,
 } from "./disk/layout.ts";
 import {
   type PairedRecord,
@@ -70,6 +71,8 @@ interface Records {
 export interface LogDirectory extends Records {
   /** The names of the folders in which a rescue has kept what it cut. */
   readonly keptCuts: readonly string[];
+  /** Whether an earlier run has noted that a program builds its state from this log. */
+  readonly hasStateMark: boolean;
   /**
    * Opens and recovers the log. The cluster must be known, because its id and voters seed the
    * chain.
@@ -133,6 +136,7 @@ export async function openLogDirectory(
   return {
     ...records,
     keptCuts: names.filter(isKeptCut),
+    hasStateMark: names.includes(STATE_MARK_FILE),
     async openLog(listener) {
       assert(log === undefined, "the log is opened once");
       log = await openLog(fileSystem, path, records, listener, options);

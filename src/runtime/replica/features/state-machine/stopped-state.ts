@@ -2,7 +2,7 @@ import type { Offset } from "../../../../common/brand.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { payloadOf } from "../../../../common/frame.ts";
 import { isDefaultLog } from "../../../../common/log-id.ts";
-import { NO_STATE_FILE, STATE_MARK_FILE } from "../../../../storage/disk/layout.ts";
+import { NO_STATE_FILE } from "../../../../storage/disk/layout.ts";
 import { MarkFile } from "../../../../storage/disk/mark-file.ts";
 import { iterateFrames } from "../../../../wire/records/frame-records.ts";
 import { stateHeadersIn } from "../../../../wire/records/state-pieces.ts";
@@ -31,8 +31,9 @@ const WAITING =
   "may have a program's state: repair the store, or trim the log to give up the records there";
 
 /**
- * Finds out whether a node that is alone runs on the directory of a program with a state machine,
- * without that program. Retention and compaction would then destroy the state.
+ * Finds out whether a node runs on the directory of a program with a state machine, without that
+ * program. Retention and compaction would then destroy the state. The directory's mark says so.
+ * Without a mark, only a node that is alone searches its log, so that a cluster never waits for it.
  */
 export class StoppedState {
   readonly #context: ReplicaContext;
@@ -46,6 +47,7 @@ export class StoppedState {
     this.#context = context;
     this.#reader = reader;
     this.#searched = searched;
+    if (context.embedded === undefined && context.directory.hasStateMark) this.#isFound = true;
   }
 
   get isFound(): boolean {
@@ -68,14 +70,15 @@ export class StoppedState {
 
   /** Whether the log is known to have no such state. If that is unknown, the search begins. */
   allowsDeletion(): boolean {
-    if (!this.#isPossible()) return true;
+    if (this.isFound) return false;
+    if (!this.#maySearch()) return true;
     if (this.#isFound === undefined) this.find().catch(this.#context.unexpected);
     return this.#isFound === false;
   }
 
   /** @throws LogError if the log cannot be read; the next call then tries again */
   async find(): Promise<boolean> {
-    if (!this.#isPossible()) return false;
+    if (this.isFound || !this.#maySearch()) return this.isFound;
 
     this.#search ??= this.#hasState().then(
       (isFound) => {
@@ -91,23 +94,20 @@ export class StoppedState {
     return this.#search;
   }
 
-  #isPossible(): boolean {
+  #maySearch(): boolean {
     const { core, embedded, logRef } = this.#context;
     const { voters } = core.status().configuration.membership;
     return embedded === undefined && isDefaultLog(logRef) && voters.length === 1;
   }
 
+  /** A directory of an older release has no mark, and neither has a restored one. */
   async #hasState(): Promise<boolean> {
     const { fileSystem, options, remoteStore } = this.#context;
-    const mark = (name: string) => new MarkFile(fileSystem, options.dataDirectory, name);
-    if (await mark(STATE_MARK_FILE).exists()) return true;
-
-    // A directory of an older release has no mark, and neither has a restored one.
     if (remoteStore === undefined) return this.#searchLog();
 
     // While the store is down, only retention keeps the disk from filling. So the result of an
     // earlier search counts then.
-    const noState = mark(NO_STATE_FILE);
+    const noState = new MarkFile(fileSystem, options.dataDirectory, NO_STATE_FILE);
     const isFound = await this.#searchLog().catch(async (thrown: unknown) => {
       if (!(thrown instanceof LogError)) throw thrown;
       if (await noState.exists()) return false;

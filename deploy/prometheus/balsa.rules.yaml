@@ -28,7 +28,7 @@ groups:
             Start it; if its disk is lost, start it with an empty one, and then run
             `balsa members replace NODE`;
             if it was removed, take it out of the targets of Prometheus;
-            if the target shows 401 or 403, give Prometheus a certificate with the right inspect
+            if the target shows 401 or 403, give Prometheus a certificate with the right metrics
 
       - record: balsa:leader
         expr: balsa_raft_is_leader{log=""} == 1

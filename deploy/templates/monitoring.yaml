@@ -12,7 +12,6 @@ spec:
       scheme: https
       tlsConfig:
         ca: { secret: { name: "{{ .Release.Name }}-monitor", key: ca.crt } }
-        # An access file must give the client "monitor" the right inspect.
         cert: { secret: { name: "{{ .Release.Name }}-monitor", key: monitor.crt } }
         keySecret: { name: "{{ .Release.Name }}-monitor", key: monitor.key }
         # Prometheus calls a pod's IP address, which no certificate has. All have this name.

@@ -5,7 +5,13 @@ import { DEFAULT_LOG_NAME, isLogId, isLogName, type LogId } from "../common/log-
 import { membersOf } from "../common/membership.ts";
 import type { Clock } from "../common/ports.ts";
 import type { AccessRules } from "../runtime/config/access-file.ts";
-import { ALL_RIGHTS, grants, needText, type Right } from "../runtime/config/rights.ts";
+import {
+  ALL_RIGHTS,
+  grants,
+  METRICS_RIGHT,
+  needText,
+  type Right,
+} from "../runtime/config/rights.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc/grpc-port.ts";
 import type { Connection } from "../wire/ports/connections.ts";
@@ -38,10 +44,8 @@ const LOGGED_ONCE: ReadonlySet<string> = new Set(["ReadFile", "ReceiveLog", "Wri
 /** The only client that has rights at a node without an access file. */
 const OWNER = "admin";
 
-/** The client that may read `/metrics`, and nothing else, at a node without an access file. */
+/** The client that has the right `metrics`, unless an access file gives it other rights. */
 const MONITOR = "monitor";
-
-const DIAGNOSTICS = "/balsa.admin.v1.Admin/Diagnostics";
 
 /** Any node may make these calls, because this node's log may not name a new member yet. */
 const CALLS_OF_ANY_NODE: ReadonlySet<string> = new Set(["Status", "Members"]);
@@ -63,6 +67,12 @@ function suffice(rights: readonly Right[], need: Need, call: string): boolean {
   // The handler checks the rights for each name.
   if (scopeOf(call) === "byName") return rights.some((right) => right.startsWith(need));
   return grants(rights, need, DEFAULT_LOG_NAME);
+}
+
+function lacking(need: string, fault: string | undefined): LogError {
+  const missing = `this call needs ${need}`;
+  const message = fault === undefined ? missing : `${missing}, and the caller has none: ${fault}`;
+  return new LogError("PERMISSION_DENIED", message);
 }
 
 /** The identity and the rights of a caller. */
@@ -124,19 +134,19 @@ export class AccessControl implements PortGuard {
     if (log !== DEFAULT_LOG_NAME && rights.length > 0) {
       return grants(rights, need, log) ? undefined : denied(need, log);
     }
-    if (suffice(rights, need, nameOf(call))) return undefined;
-
-    const missing = `this call needs ${needText(need)}`;
-    const message = fault === undefined ? missing : `${missing}, and the caller has none: ${fault}`;
-    return new LogError("PERMISSION_DENIED", message);
+    return suffice(rights, need, nameOf(call)) ? undefined : lacking(needText(need), fault);
   }
 
   /** Does what {@link refusal} does for `/metrics`, which has the same text as `Diagnostics`. */
   refusalOfMetrics(caller: Omit<GuardedCall, "path">): LogError | undefined {
-    const call = { ...caller, path: DIAGNOSTICS };
-    const { identity } = this.#identify(call);
-    const isMonitor = this.rules === undefined && identity === `balsa:client:${MONITOR}`;
-    return isMonitor ? undefined : this.refusal(call);
+    const { rights, fault } = this.#lookUp(caller);
+    const mayScrape = rights.includes(METRICS_RIGHT) || grants(rights, "inspect", DEFAULT_LOG_NAME);
+    return mayScrape ? undefined : lacking("the right metrics, inspect or read", fault);
+  }
+
+  /** Whether the caller has any right, even if that allows no call. */
+  knows(caller: Omit<GuardedCall, "path">): boolean {
+    return this.#lookUp(caller).rights.length > 0;
   }
 
   rightsOf(call: Omit<GuardedCall, "path">): readonly Right[] {
@@ -221,9 +231,13 @@ export class AccessControl implements PortGuard {
 
   #identifyClient(name: string): Identified {
     const identity = `balsa:client:${name}`;
-    if (this.rules !== undefined) return { identity, rights: this.rules.clients.get(name) ?? [] };
+    const unlisted: readonly Right[] = name === MONITOR ? [METRICS_RIGHT] : [];
+    if (this.rules !== undefined) {
+      return { identity, rights: this.rules.clients.get(name) ?? unlisted };
+    }
+
     if (name === OWNER || name === this.ownClient) return { identity, rights: ALL_RIGHTS };
-    return { identity, rights: [], fault: `without access.file, only "${OWNER}" has rights` };
+    return { identity, rights: unlisted, fault: `without access.file, only "${OWNER}" has rights` };
   }
 
   #withName(logId: LogId): Pick<AdminAction, "log" | "logId"> {
@@ -252,7 +266,14 @@ export class AccessControl implements PortGuard {
     }
   }
 
-  #identify({ headers, connection }: Omit<GuardedCall, "path">): Identified {
+  /** Leaves out the right `metrics`, because any other right allows asking about the cluster. */
+  #identify(call: Omit<GuardedCall, "path">): Identified {
+    const found = this.#lookUp(call);
+    if (!found.rights.includes(METRICS_RIGHT)) return found;
+    return { ...found, rights: found.rights.filter((right) => right !== METRICS_RIGHT) };
+  }
+
+  #lookUp({ headers, connection }: Omit<GuardedCall, "path">): Identified {
     const { authorization } = headers;
     const { rules } = this;
     const { caller } = connection;

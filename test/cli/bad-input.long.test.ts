@@ -37,6 +37,7 @@ const TABLE: readonly (readonly [line: string, code: number, answer: string])[] 
   ["check --log orders", 128, "this command is not about one log"],
   ["log describe --log orders", 128, "as in `balsa log describe orders`"],
   ["certs token ci --right read:orders", 3, "--logs orders"],
+  ["certs token ci --right metrics --logs orders", 3, "concerns no log"],
   ["append -z", 128, "unknown flag -z"],
   ["get", 128, "<offset> is missing"],
   ["dump", 128, "<path..> is missing"],

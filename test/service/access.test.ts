@@ -163,6 +163,7 @@ describe("the page of metrics", () => {
     ["monitor", undefined, true],
     ["billing", undefined, false],
     ["monitor", [], false],
+    ["billing", ["metrics"], true],
     ["billing", ["inspect"], true],
     ["billing", ["read:*"], true],
     ["billing", ["inspect:orders", "append:*", "admin"], false],
@@ -170,6 +171,33 @@ describe("the page of metrics", () => {
     const access = accessWith(rights && { clients: new Map([[name, rights]]) });
     const refusal = access.refusalOfMetrics(callOf("", { caller: client(name) }));
     expect(refusal === undefined).toBe(isAllowed);
+  });
+
+  it("is allowed to the client monitor if the access file does not list it", () => {
+    const access = accessWith({ clients: new Map([["billing", ["read"]]]) });
+
+    expect(access.refusalOfMetrics(callOf("", { caller: client("monitor") }))).toBeUndefined();
+    expect(access.refusalOfMetrics(callOf("", { caller: client("other") }))).toBeDefined();
+  });
+
+  it("is all that the right metrics allows, to a certificate, a token or anybody", () => {
+    const rules = parseAccess("access.yaml", "clients: { alice: [metrics] }\nanonymous: [metrics]");
+    const access = accessWith({ ...rules, tokens: [token("t", ["metrics"])] });
+    const callers = [
+      { caller: client("alice") },
+      { caller: client("monitor") },
+      { bearer: "t" },
+      {},
+    ];
+
+    for (const caller of callers) {
+      const call = callOf("", caller);
+      expect(access.refusalOfMetrics(call)).toBeUndefined();
+      expect(paths.filter((path) => access.refusal(callOf(path, caller)) === undefined)).toEqual(
+        [],
+      );
+      expect(access.identify(call.connection, caller.bearer).rights).toEqual([]);
+    }
   });
 });
 
@@ -320,6 +348,7 @@ describe("the access file", () => {
     ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
     [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
     ["clients:\n  alice: [reed]", `access.yaml:2: clients: ${RIGHT_FORMS}`],
+    ["clients:\n  alice: [metrics:orders]", `access.yaml:2: clients: ${RIGHT_FORMS}`],
     ["clients:\n  alice: read", "access.yaml:2: clients: is not a list such as [read, append]"],
     ["clients: {}\ntokenz: {}", 'access.yaml:2: unknown key, did you mean "tokens"?'],
     ["tokens:\n  ci:\n    rights: [read]", "access.yaml:2: tokens.sha256: is missing"],

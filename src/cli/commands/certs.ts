@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { replaceFile, replaceFiles } from "../../common/system-durable-file.ts";
-import { isRight, RIGHTS } from "../../runtime/config/rights.ts";
+import { isRight, METRICS_RIGHT, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue, parsePath } from "../../common/text/quantity.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/tls/certificates.ts";
@@ -194,7 +194,7 @@ export const token = defineCommand({
   flags: {
     right: {
       many: true,
-      choices: RIGHTS,
+      choices: [...RIGHTS, METRICS_RIGHT],
       choiceHint: "for a right to one log, write --right append --logs orders",
       describe: "May be repeated; --logs says for which logs",
     },
@@ -212,6 +212,10 @@ export const token = defineCommand({
     ["certs token billing --logs orders --logs bills", "reads these two logs"],
   ],
   async run({ name, right, logs, days, out: given }) {
+    if (logs.length > 0 && right.includes(METRICS_RIGHT)) {
+      throw invalidValue("--logs", "the right metrics concerns no log", "leave out --logs");
+    }
+
     const out = given ?? join(flags.dir.default, `${name}.token`);
     if (existsSync(out)) throw invalidValue("--out", `${out} exists already`);
     if (given === undefined) {

@@ -10,23 +10,28 @@ export const RIGHTS = ["read", "append", "admin", "inspect"] as const;
 
 export type RightKind = (typeof RIGHTS)[number];
 
+/** This right allows the page `/metrics` and no call. It concerns no log, so it names none. */
+export const METRICS_RIGHT = "metrics";
+
 /**
  * A right, optionally limited to some logs. `read:orders` applies to one log, and `read:shop-*` to
  * all logs whose name begins with `shop-`. Without a log name, `admin` applies to the cluster and
  * all its logs, and the other rights apply to the default log. A right to a log covers all its
  * partitions.
  */
-export type Right = RightKind | `${RightKind}:${string}`;
+export type Right = RightKind | `${RightKind}:${string}` | typeof METRICS_RIGHT;
 
 export const ALL_RIGHTS: readonly Right[] = ["read:*", "append:*", "admin"];
 
 /** The error message for a text that is not a valid right. */
 export const RIGHT_FORMS =
-  "a right is one of read, append, admin, inspect, " +
+  "a right is one of read, append, admin, inspect, metrics, " +
   "or for other logs as in read:orders, read:shop-*";
 
 export function isRight(text: unknown): text is Right {
   if (typeof text !== "string") return false;
+  if (text === METRICS_RIGHT) return true;
+
   const [kind, logs = "*", ...rest] = text.split(":");
   const isPattern = logs === "*" || isTopicName(logs.replace(/\*$/, ""));
   return RIGHTS.some((one) => one === kind) && isPattern && rest.length === 0;

@@ -14,7 +14,7 @@ export function challengeOf(
 ): Readonly<Record<string, string>> | undefined {
   const hasToken = call.headers.authorization !== undefined;
   const isKnown = hasToken
-    ? access?.rightsOf(call).length !== 0
+    ? access?.knows(call) !== false
     : call.connection.caller?.name !== undefined;
   if (isKnown) return undefined;
   return { "www-authenticate": `Bearer realm="balsa"${hasToken ? ', error="invalid_token"' : ""}` };

@@ -279,7 +279,7 @@ function ready(node: NodeApi, refusal: Page | undefined): Page {
   // The reason may name a log.
   return text(
     503,
-    refusal === undefined ? reason : "not ready; the right inspect shows the reason",
+    refusal === undefined ? reason : "not ready; the right metrics shows the reason",
   );
 }
 

@@ -156,7 +156,7 @@ describe("the HTTP pages", () => {
     expect((await served.get("/livez")).status).toBe(200);
   });
 
-  it("give a caller without the right inspect only the verdict of the probes", async () => {
+  it("give a caller without the right metrics only the verdict of the probes", async () => {
     const node = new FakeNode("n1");
     node.healthy = false;
     const rules = parseAccess("access.yaml", "anonymous: [append, inspect:orders]");
@@ -173,7 +173,7 @@ describe("the HTTP pages", () => {
 
     expect([metrics.status, ready.status, live.status]).toEqual([401, 503, 200]);
     expect(metrics.headers.get("www-authenticate")).toBe('Bearer realm="balsa"');
-    expect(await metrics.text()).toContain("the right read or inspect");
+    expect(await metrics.text()).toContain("the right metrics");
     expect(await ready.text()).not.toContain(node.whyNotReady());
   });
 

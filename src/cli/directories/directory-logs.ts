@@ -2,10 +2,10 @@ import { basename, dirname, resolve } from "node:path";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { partitionsOf, storedName } from "../../common/partition-name.ts";
 import { namesText } from "../../common/topics.ts";
-import { cipherIdOfCut, nameOf } from "../../storage/disk/layout.ts";
+import { cipherIdOfCut, LOG_DIRECTORY, nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
-import type { Journals } from "../../storage/recovery/journal-scan.ts";
+import { type Journals, logDirectoryOf } from "../../storage/recovery/journal-scan.ts";
 import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { EXIT, invalidValue } from "../failure.ts";
 import { givenLog, type LogArguments } from "../arguments/log-flag.ts";
@@ -61,14 +61,19 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
     const which = name === undefined ? "the default log" : `partition 0 of ${name}`;
     say(`${path}: this is ${which}; --log chooses another: ${names}`);
   }
-  return first?.path ?? path;
+
+  // Only its name leads from `log/` to the journal, and a path such as `.` hides the name.
+  const hidesName = basename(path) !== LOG_DIRECTORY && basename(resolve(path)) === LOG_DIRECTORY;
+  return hidesName && identity === undefined ? resolve(path) : (first?.path ?? path);
 }
 
 /** Reports if the newest entries of the log at `path` may be missing from the output. */
 export async function reportLostEnd(path: string, journals: Journals): Promise<void> {
   const problem = (await journals.check(path))?.find(losesEntries);
   if (problem === undefined) return;
-  reportPartial(path, `the newest entries may be missing: ${problem.file}: ${problem.what}`);
+
+  const what = `the newest entries may be missing: ${problem.file}: ${problem.what}`;
+  reportPartial(await logDirectoryOf(nodeFileSystem, path), what);
 }
 
 /** Lets the command print what it can read, but makes it end with the exit code for corruption. */

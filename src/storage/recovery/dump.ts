@@ -43,7 +43,7 @@ export interface DumpedFrame {
 /**
  * Yields every frame of a data directory, of its `log/`, or of one segment file, oldest first. It
  * only reads the files and does not take the lock. After a corrupt frame it continues at the next
- * frame that it can find. The directory of a log ends with the entries only in the journal.
+ * frame that it can find. A log's directory and its `log/` end with the journal's entries.
  * @param after Sealed segments without an entry after this index are skipped.
  * @throws FatalError("io") if the path cannot be read, FatalError("config") if it has no segment
  */

@@ -1,7 +1,7 @@
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { FileSystem } from "../disk/file-system.ts";
 import { HARD_STATE_FORMAT } from "../disk/hard-state.ts";
-import { dataDirectoryOf } from "../disk/layout.ts";
+import { dataDirectoryOf, directoryOf, LOG_DIRECTORY, nameOf } from "../disk/layout.ts";
 import { inspectPair, winnerOf } from "../disk/paired-record.ts";
 import { isOldJournal, readOldJournal } from "../journal/old-journal.ts";
 import { readJournal } from "../journal/reader.ts";
@@ -44,8 +44,8 @@ export class Journals {
   }
 
   /**
-   * Returns the groups that the segments may lack. Returns undefined if `path` is not the directory
-   * of a log, or needs no journal.
+   * Returns the groups that the segments may lack. Returns undefined if `path` is neither the
+   * directory of a log nor its `log/`, or needs no journal.
    */
   async leftOf(path: string): Promise<UnflushedGroups | undefined> {
     return (await this.#look(path))?.left;
@@ -67,8 +67,9 @@ export class Journals {
     return findings;
   }
 
-  async #look(path: string): Promise<JournalLook | undefined> {
+  async #look(given: string): Promise<JournalLook | undefined> {
     const fileSystem = this.#fileSystem;
+    const path = await logDirectoryOf(fileSystem, given);
     const names = (await namesIn(fileSystem, path)) ?? [];
     const pair = await inspectPair(fileSystem, path, HARD_STATE_FORMAT, names);
     const record = winnerOf(pair)?.value.record;
@@ -107,6 +108,16 @@ export class Journals {
     this.#stored.set(stored.path, stored);
     return stored;
   }
+}
+
+/** Returns the directory whose `log/` is at `path`. Any other path is returned as it is. */
+export async function logDirectoryOf(fileSystem: FileSystem, path: string): Promise<string> {
+  const folder = path.replace(/(?<=.)\/+$/, "");
+  if (nameOf(folder) !== LOG_DIRECTORY) return path;
+
+  // A data directory may itself have that name.
+  const names = (await namesIn(fileSystem, folder)) ?? [];
+  return names.includes(LOG_DIRECTORY) ? path : directoryOf(folder);
 }
 
 /** Checks a journal without the hard state that says which format it has. */

@@ -75,6 +75,33 @@ describe("the offline tools, on named logs with entries in the shared journal", 
     expect(await counted(killed, orders)).toMatchObject({ journaledFrames: 2, findings: 0 });
   });
 
+  it("show them for the log's folder of segments, but not for one file", async () => {
+    const fileSystem = killed.fork().mount();
+    for (const path of [`${orders}/log`, `${orders}/log/`]) {
+      expect(await filesOfRecords(fileSystem, path)).toEqual([JOURNAL, JOURNAL]);
+    }
+
+    const [segment] = await listSegments(fileSystem, `${orders}/log`);
+    expect(segment?.nextOffset).toBe(2);
+    expect(await filesOfRecords(fileSystem, `${orders}/log/${segment?.file}`)).toEqual([]);
+  });
+
+  it("show them in a data directory that is itself named log", async () => {
+    const cluster = await new LogsCluster(
+      1,
+      { segmentBytes: 1 << 20 },
+      { nodes: 1 },
+    ).startFounders();
+    await cluster.simulation.runFor(3000);
+    await cluster.fill(2);
+    const disk = gathered(cluster.simulation.hosts);
+    for (const path of disk.files()) disk.put(path.replace("n1/", "log/"), disk.readFile(path));
+
+    for (const path of ["log", "log/log"]) {
+      expect(await filesOfRecords(disk.mount(), path)).toEqual(["log/journal", "log/journal"]);
+    }
+  });
+
   it("show them if the log has lost its hard state, as a rescue would", async () => {
     const disk = killed.fork();
     for (const copy of [0, 1]) disk.remove(`${orders}/hard-state.${copy}`);

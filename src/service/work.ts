@@ -192,8 +192,11 @@ class WorkStream implements WorkerStream {
 
   #checked(sent: JobOutcome): ReportedOutcome {
     const outcome = outcomeOf(sent);
-    // Compaction may have been turned on since the worker joined. The job then stays open.
-    if (outcome.letterOffset !== undefined) this.#refuseCompactedLetters();
+    // Compaction may have been turned on since the worker joined. The job then stays open, and the
+    // next join decides, because it confirms this node's copy of the settings.
+    if (outcome.letterOffset !== undefined && this.#compactedLetterLog() !== undefined) {
+      throw new LogError("UNAVAILABLE", "the log of dead letters seems to be compacted");
+    }
     if (outcome.results === undefined) return outcome;
     if (!this.#hasSource) {
       throw new LogError("INVALID_ARGUMENT", "a queue without a source cannot have results", {

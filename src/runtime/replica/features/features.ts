@@ -80,7 +80,7 @@ export class Features {
     this.consumers = new StoredConsumers(context, proposals, reader.gate, {
       holdTaken: checkRetention,
       needsSource: (id) => replica.fitness().needsSource(id),
-      triedSource: (id, isMissed) => replica.fitness().triedSource(id, isMissed),
+      missedSource: (id) => replica.fitness().missedSource(id),
       keepsUp: () => replica.lag.keepsUp,
     });
     this.cursors = new Cursors(context, proposals, reader.gate, this.consumers);

@@ -36,8 +36,6 @@ const LASTING_CHECKS = 3;
 const LOST_SEGMENT_GRACE_CHECKS = 5;
 /** A disk still counts as slow for this long after it was last measured as slow. */
 const SLOW_DISK_MS = 600_000;
-/** A failure to catch up with another log counts for this long, or until a later try succeeds. */
-const MISSED_SOURCE_MS = 60_000;
 /**
  * For this long after a leader has found its network link saturated, it tries to step down, so that
  * the other voters can elect a new leader.
@@ -76,7 +74,8 @@ export class Fitness implements FitnessApi {
    * which a queue reads its jobs. A log leaves this set once it is readable.
    */
   readonly #unreadableSources = new Set<LogId>();
-  #missedSource: { readonly id: LogId; readonly untilMs: number } | undefined;
+  /** The other logs with which a call has failed to catch up, until a later try succeeds. */
+  readonly #missedSources = new Set<LogId>();
   /** For each current fault, the number of checks in a row that have found it. */
   #checksByCause = new Map<UnfitCause, number>();
   /** The number of checks in a row that have found a lost segment. */
@@ -108,6 +107,7 @@ export class Fitness implements FitnessApi {
     this.state?.observe({ nowMs: clock.nowMs(), highWatermark: state.highWatermark, isLeader });
 
     this.#lostChecks = this.#hasLostSegment() ? this.#lostChecks + 1 : 0;
+    this.#retryMissedSources();
     this.#judge();
     this.#watchLink();
     this.#considerHandOver();
@@ -140,13 +140,10 @@ export class Fitness implements FitnessApi {
     if (this.#context.whyUnreadable(id) !== undefined) this.#unreadableSources.add(id);
   }
 
-  /** Notes whether a call has failed, because this node could not catch up with the log `id`. */
-  triedSource(id: LogId, isMissed: boolean): void {
-    const { budgets, clock } = this.#context;
-    if (isMissed) {
-      this.#missedSource = { id, untilMs: clock.nowMs() + MISSED_SOURCE_MS };
-      budgets.checks.alert();
-    } else if (this.#missedSource?.id === id) this.#missedSource = undefined;
+  /** Called when a call has failed, because this node could not catch up with the log `id`. */
+  missedSource(id: LogId): void {
+    this.#missedSources.add(id);
+    this.#context.budgets.checks.alert();
   }
 
   /** Called when a majority has the entries up to `index` on disk. */
@@ -224,7 +221,7 @@ export class Fitness implements FitnessApi {
   }
 
   #sourceFault(): string | undefined {
-    const { clock, state, whyUnreadable } = this.#context;
+    const { state, whyUnreadable } = this.#context;
     for (const { definition } of state.queues.all()) {
       if (definition.source !== undefined) this.needsSource(definition.source);
     }
@@ -240,11 +237,18 @@ export class Fitness implements FitnessApi {
       this.#unreadableSources.delete(id);
     }
 
-    const missed = this.#missedSource;
-    if (missed !== undefined && clock.nowMs() < missed.untilMs) {
-      return `it needs the log with the id ${missed.id}, but has failed to catch up with it`;
+    const [missed] = this.#missedSources;
+    if (missed === undefined) return this.#parts.queues.stall;
+    return `it needs the log with the id ${missed}, but cannot catch up with it`;
+  }
+
+  /** A follower tries too, or a lag that all nodes share would pass the leadership round. */
+  #retryMissedSources(): void {
+    const { neighbour, unexpected } = this.#context;
+    for (const id of this.#missedSources) {
+      const caughtUp = neighbour(id)?.catchUp() ?? Promise.resolve();
+      caughtUp.then(() => this.#missedSources.delete(id), unexpected);
     }
-    return this.#parts.queues.stall;
   }
 
   #lasts(cause: UnfitCause): boolean {

@@ -42,8 +42,8 @@ interface Listener extends Pick<SiblingLog, "holdTaken"> {
    * the leadership of this log to another node.
    */
   needsSource(id: LogId): void;
-  /** Reports whether this node has failed to catch up with the log `id`. */
-  triedSource(id: LogId, isMissed: boolean): void;
+  /** Reports that this node has failed to catch up with the log `id`. That has the same effect. */
+  missedSource(id: LogId): void;
   /** Whether this node, as a follower, has applied what its leader has committed. */
   keepsUp(): boolean;
 }
@@ -284,10 +284,11 @@ export class StoredConsumers implements SiblingLog {
     this.#listener.needsSource(source);
     const log = neighbour(source);
     const settings = await log?.catchUp(CONFIRMATION_MS).then(() => log.state.settings, unexpected);
+    if (settings !== undefined || isDeleted(this.#context, source)) return;
 
     // The source's leader would not have failed. If it has none, no other node would do better.
-    this.#listener.triedSource(source, settings === undefined && log?.isLedElsewhere === true);
-    if (settings === undefined && !isDeleted(this.#context, source)) throw unconfirmed();
+    if (log?.isLedElsewhere === true) this.#listener.missedSource(source);
+    throw unconfirmed();
   }
 
   /**

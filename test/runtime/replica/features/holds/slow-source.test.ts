@@ -1,8 +1,9 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { LogError } from "../../../../../src/common/errors.ts";
 import { sleep } from "../../../../../src/common/scope.ts";
 import type { LocalLog } from "../../../../../src/runtime/local-log.ts";
 import type { LogApi } from "../../../../../src/runtime/node-api.ts";
+import { StoredConsumers } from "../../../../../src/runtime/replica/features/holds/stored-consumers.ts";
 import { LogsCluster } from "../../../features/named-logs/logs-cluster.ts";
 
 async function topicLedElsewhere() {
@@ -21,7 +22,8 @@ async function topicLedElsewhere() {
     );
     return result.status === "fulfilled";
   };
-  return { cluster, commit, coordinator, topic };
+  const copyOn = (nodeId: string) => cluster.host(nodeId).node?.find(topic) as LocalLog;
+  return { cluster, commit, coordinator, copyOn, topic };
 }
 
 describe("the first commit of a Kafka group", () => {
@@ -56,21 +58,38 @@ describe("the first commit of a Kafka group", () => {
     expect((await cluster.leader()).nodeId).not.toBe(coordinator);
   });
 
-  it("causes no election if its next try succeeds", async () => {
-    const { cluster, commit, coordinator, topic } = await topicLedElsewhere();
-    const { gate } = (cluster.host(coordinator).node?.find(topic) as LogApi).replica().reader;
+  it("causes no election if it fails only once", async () => {
+    const { cluster, commit, coordinator, copyOn } = await topicLedElsewhere();
+    const { gate } = copyOn(coordinator).replica().reader;
     vi.spyOn(gate, "pass").mockRejectedValueOnce(new LogError("TIMEOUT", "no answer"));
 
-    expect([await commit(), await commit()]).toEqual([false, true]);
+    expect(await commit()).toBe(false);
     await cluster.simulation.runFor(10_000);
     expect((await cluster.leadingLog()).status().raft).toMatchObject({ currentTerm: 1 });
   });
 
+  it("moves to each node only once if none can catch up", async () => {
+    const { cluster, commit, copyOn } = await topicLedElsewhere();
+    const { hosts, time } = cluster.simulation;
+    for (const { nodeId } of hosts) {
+      const { gate } = copyOn(nodeId).replica().reader;
+      vi.spyOn(gate, "pass").mockReturnValue(new Promise(() => undefined));
+    }
+    // That holds for a topic whose partitions have different leaders.
+    const isLed = vi.spyOn(StoredConsumers.prototype, "isLedElsewhere", "get");
+    onTestFinished(() => isLed.mockRestore());
+    isLed.mockReturnValue(true);
+
+    const untilMs = time.nowMs + 120_000;
+    while (time.nowMs < untilMs) expect(await commit()).toBe(false);
+    expect((await cluster.leadingLog()).status().raft?.currentTerm).toBe(3);
+  });
+
   it("causes no election if the topic has no leader", async () => {
-    const { cluster, commit, coordinator, topic } = await topicLedElsewhere();
+    const { cluster, commit, coordinator, copyOn } = await topicLedElsewhere();
     const stopped = new LogError("CLOSED", "the log is stopped");
-    for (const { node, nodeId } of cluster.simulation.hosts) {
-      if (nodeId !== coordinator) (node?.find(topic) as LocalLog).stop(stopped);
+    for (const { nodeId } of cluster.simulation.hosts) {
+      if (nodeId !== coordinator) copyOn(nodeId).stop(stopped);
     }
 
     const untilMs = cluster.simulation.time.nowMs + 20_000;

@@ -46,6 +46,8 @@ export class KafkaClient {
   readonly #lookupTimeoutMs: number;
   readonly #connections = new Map<string, BrokerConnection>();
   #refreshing: Promise<void> | undefined;
+  /** The node that has left the last lookup without an answer. */
+  #silent: SimHost | undefined;
 
   constructor(name: string, topic: KafkaTopic, host: ClientProcess, random: Random) {
     this.name = name;
@@ -68,16 +70,24 @@ export class KafkaClient {
     return opened;
   }
 
-  /** Asks any node that is not retired, as if all were listed in `bootstrap.servers`. */
-  askAny<Request, Response>(
+  /**
+   * Asks any node that is not retired, as if all were listed in `bootstrap.servers`. Like a stock
+   * client, it turns to another node after a lookup has failed.
+   */
+  async askAny<Request, Response>(
     api: Api<Request, Response>,
     request: NoInfer<Request>,
   ): Promise<Response | undefined> {
     const { log, simulation } = this.topic.operations;
     if (this.misledBy !== undefined && !log.isLedBy(this.misledBy)) this.misledBy = undefined;
     const hosts = simulation.hosts.filter(({ retired }) => !retired);
-    const broker = this.misledBy ?? (pick(this.random, hosts) as SimHost);
-    return this.connectionTo(broker, "lookup").call(api, request, this.#lookupTimeoutMs);
+    const others = hosts.filter((host) => host !== this.#silent || hosts.length === 1);
+    const broker = this.misledBy ?? (pick(this.random, others) as SimHost);
+
+    const connection = this.connectionTo(broker, "lookup");
+    const answer = await connection.call(api, request, this.#lookupTimeoutMs);
+    this.#silent = answer === undefined ? broker : undefined;
+    return answer;
   }
 
   /** Asks the leader. Resolves with undefined if none is found, or if it does not answer. */

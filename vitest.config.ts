@@ -22,7 +22,7 @@ const SIMULATED = [
 ];
 /** These compute too, but they take a program that is silent for long to be hung. */
 const GRADED = longTestsIn("labs,mutants");
-/** These use Balsa as a whole, so `.ci/run` gives them the oldest version of Node. */
+/** These use Balsa as a whole. */
 const SYSTEM = [
   longTestsIn("chaos,cluster,compatibility,containers,embedding,kafka,maelstrom,testing"),
   longTestsIn("examples,manual,package,pino,scripts,transport,wire"),
@@ -44,35 +44,15 @@ const MACOS = [
   "test/storage/system/*.test.ts",
 ];
 
-/** What differs between versions of Node: sockets, TLS, files, processes, threads, timers, V8. */
-const VERSIONS = [
-  "test/chaos/{disk-shim,peer-network}.test.ts",
-  "test/cli/{compile-cache,lines,stop-signals,workers/worker-process}.test.ts",
-  "test/cli/supervisor/{managed-node,orphans}.test.ts",
-  "test/client/{connect,usage-warnings}.test.ts",
-  "test/{cluster/kill,common/realms,embedding/create-node,engines}.test.ts",
-  "test/{kafka/records/compression,view/server}.test.ts",
-  "test/{pino/transport,testing/simulated-cluster}.long.test.ts",
-  "test/server/*.test.ts",
-  "test/service/{unexpected-errors,http/http-output,http/http-relay,http/http-server}.test.ts",
-  "test/service/http/persistence.test.ts",
-  "test/storage/{system/*,encryption/payload-cipher,log/golden-bytes}.test.ts",
-  "test/transport/{grpc-peer-transport,tls-peers}.test.ts",
-  "test/wire/{closed-connections,grpc/*,ports/*,tls/*}.test.ts",
-  "test/input/json-records.test.ts",
-];
-
 /**
  * Simulated disks allocate many buffers. By default, each 64 MB of them cause a full collection,
- * which also discards code that the next file needs. Older versions of Node lack the first flag.
+ * which also discards code that the next file needs.
  */
-const FEW_COLLECTIONS = process.version.startsWith("v24.")
-  ? [
-      "--external-memory-accounted-in-global-limit",
-      "--initial-old-space-size=512",
-      "--no-flush-bytecode",
-    ]
-  : [];
+const FEW_COLLECTIONS = [
+  "--external-memory-accounted-in-global-limit",
+  "--initial-old-space-size=512",
+  "--no-flush-bytecode",
+];
 
 /** Some tests collect garbage, to see that an object is freed. */
 const FLAGS = [...ENGINE_FLAGS, "--expose-gc"];
@@ -142,10 +122,7 @@ export default defineConfig({
       }),
       project("python", [PYTHON]),
       project("go", [GO]),
-      // These repeat tests, so they exist only if the command line names them.
-      ...(process.argv.includes("versions")
-        ? [project("versions", VERSIONS, { isolate: false })]
-        : []),
+      // This repeats tests, so it exists only if the command line names it.
       ...(process.argv.includes("macos") ? [project("macos", MACOS)] : []),
       // These need root, and only the second tier runs them.
       ...(process.argv.includes("memory") ? [project("memory", [MEMORY])] : []),

@@ -1,7 +1,7 @@
 # Balsa's image. In the root of a checkout, or of the package in node_modules/balsa:
 #   docker build -f deploy/Dockerfile -t balsa .
 # NODE is the base image. It needs Node, npm, a shell and the user `node`.
-ARG NODE=node:24-slim
+ARG NODE=node:26-slim
 
 # Only a checkout has the lock file in its root, and the source. The package is built already.
 FROM ${NODE} AS build

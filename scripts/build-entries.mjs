@@ -28,7 +28,7 @@ const COMMON = {
   bundle: true,
   platform: "node",
   format: "esm",
-  target: "node20",
+  target: "es2025",
   packages: "external",
   metafile: true,
   logLevel: "warning",

@@ -26,7 +26,7 @@ const COMMON = {
   format: "esm",
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "es2025",
   external: packages.filter((name) => !BUNDLED.includes(name)),
   // With `node --enable-source-maps`, stack traces then name the files of src/.
   sourcemap: true,

@@ -148,7 +148,7 @@ class Kills {
 async function writeInput(path: string, bytes: number): Promise<string> {
   const hash = createHash("sha256");
   const lines = function* () {
-    for (let at = 0, written = 0; written < bytes; ) {
+    for (let at = 0, written = 0; written < bytes;) {
       const block = Array.from({ length: 1000 }, () =>
         `${at++} ${SECRET} `.padEnd(RECORD_BYTES - 1, `${at * 7919} `),
       );

@@ -23,7 +23,7 @@ await build({
   outfile,
   bundle: true,
   platform: "node",
-  target: "node20",
+  target: "es2025",
   format: "esm",
   plugins: [builtSource],
 });

@@ -34,10 +34,9 @@ jobs:
       fail-fast: false
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
-    # The scripts expect root on Debian 12. They start a container engine of their own, and fetch
-    # the other versions of Node.
+    # The scripts expect root on Debian 12. They start a container engine of their own.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --privileged --init
       volumes:
         - /var/lib/balsa-docker

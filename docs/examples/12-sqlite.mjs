@@ -1,4 +1,4 @@
-// A SQLite database of which every node has a copy. It needs Node 24. Start three processes:
+// A SQLite database of which every node has a copy. Start three processes:
 //   node 12-sqlite.mjs cluster/n1.yaml notes/n1
 // Then type "add milk two bottles", "edit milk one bottle", "remove milk" or "select * from notes".
 import { createHash, randomUUID } from "node:crypto";
@@ -6,11 +6,9 @@ import { createReadStream } from "node:fs";
 import { mkdir, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { backup, DatabaseSync } from "node:sqlite";
 import { setImmediate } from "node:timers/promises";
 import { createNode } from "balsa/node";
-
-const { backup, DatabaseSync } = await import("node:sqlite").catch(() => ({}));
-if (backup === undefined) throw new Error(`this program needs Node 24, not ${process.version}`);
 
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS notes (title TEXT PRIMARY KEY, body TEXT NOT NULL);

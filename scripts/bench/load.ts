@@ -63,7 +63,7 @@ export class LoadMeter {
    */
   async sendOnTime(perSecond: number, send: (dueMs: readonly number[]) => void): Promise<void> {
     const dueMsOf = (append: number): number => this.#startMs + (append * 1000) / perSecond;
-    for (let next = 0; dueMsOf(next) < this.#endMs; ) {
+    for (let next = 0; dueMsOf(next) < this.#endMs;) {
       const untilMs = Math.min(performance.now(), this.#endMs);
       const due: number[] = [];
       for (; dueMsOf(next) < untilMs; next++) due.push(dueMsOf(next));

@@ -19,7 +19,7 @@ export class Control {
 
   /** Runs seeds for `budgetSeconds`. Checks that fail here are no evidence later. */
   async patrol(simulation: SimulationChoice | undefined, budgetSeconds: number): Promise<void> {
-    for (let firstSeed = 1, left = budgetSeconds; left > 0; ) {
+    for (let firstSeed = 1, left = budgetSeconds; left > 0;) {
       const { guilty, cpuSeconds } = await this.#run(simulation, firstSeed, left);
       if (guilty === undefined) return;
       firstSeed = guilty.seed + 1;

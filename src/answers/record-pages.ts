@@ -166,7 +166,7 @@ async function scan(
 
   const records: LogRecord[] = [];
   let next = from;
-  for (let bytes = 0; next < end && bytes < SEARCH_STEP_BYTES; ) {
+  for (let bytes = 0; next < end && bytes < SEARCH_STEP_BYTES;) {
     const request = { fromOffset: next, maxBytes, rawFrames: true, consistency } as const;
     const { frames, nextOffset } = await channel.unary("Read", { ...request, maxRecords }, signal);
     for (const record of recordsIn(frames, next, end, filter)) {

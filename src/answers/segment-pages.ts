@@ -58,7 +58,7 @@ export async function allSegments(
   ask: (page: SegmentsRequest) => Promise<SegmentsResponse>,
 ): Promise<SegmentsResponse> {
   let segments: SegmentsResponse["segments"] = [];
-  for (let fromIndex = 0; ; ) {
+  for (let fromIndex = 0; ;) {
     const answer = await ask({ fromIndex, maxSegments: PAGE_SEGMENTS });
     segments = withPage(segments, answer.segments, fromIndex);
     const next = nextFrom(answer.segments, fromIndex);

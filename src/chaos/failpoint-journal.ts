@@ -118,7 +118,7 @@ export class FailpointJournal extends ArmedFailpoints {
     while (this.#readLines());
     // Applying a line may run a callback that calls this method again. The queue of lines is a
     // field, so that the inner call continues with the next line.
-    for (let line; (line = this.#unapplied.shift()); ) this.#apply(line);
+    for (let line; (line = this.#unapplied.shift());) this.#apply(line);
     if (this.#own.size > 0 && this.#file !== undefined) {
       this.#polling ??= setInterval(() => this.update(), POLL_MS).unref();
     } else this.#stopPolling();

@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Server, type Socket } from "node:net";
 import { hostOf, portOf } from "../common/address.ts";
 import type { NodeId } from "../common/brand.ts";
-import { deferred } from "../common/promises.ts";
 import { backgroundScheduler } from "../common/system-ports.ts";
 import type { PeerProxy } from "../server/peer-proxies.ts";
 
@@ -215,7 +214,7 @@ class PeerLink {
     for (;;) {
       const leftMs = sentMs + this.#delayMs - performance.now();
       if (!this.#isCut && !(leftMs > 0)) return;
-      const { promise, resolve: wake } = deferred<void>();
+      const { promise, resolve: wake } = Promise.withResolvers<void>();
       const cancel = this.#isCut ? undefined : backgroundScheduler.after(leftMs, wake);
       this.#waiting.add(wake);
       await promise;

@@ -1,25 +1,19 @@
 import { mkdirSync, statSync } from "node:fs";
-import nodeModule from "node:module";
+import { enableCompileCache, flushCompileCache } from "node:module";
 import { join } from "node:path";
 import { packagePath } from "../server/package-files.ts";
-
-/** Node 20 lacks these functions. */
-const compileCache = nodeModule as {
-  enableCompileCache?: (folder: string) => unknown;
-  flushCompileCache?: () => void;
-};
 
 /** Lets Node keep the compiled code of the modules that this process loads from now on. */
 export function useCompileCache(): void {
   const { NODE_COMPILE_CACHE, NODE_DISABLE_COMPILE_CACHE } = process.env;
-  if (!compileCache.enableCompileCache || NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE) return;
+  if (NODE_COMPILE_CACHE || NODE_DISABLE_COMPILE_CACHE) return;
   const folder = cacheFolderIn(packagePath("node_modules"));
-  if (folder !== undefined) compileCache.enableCompileCache(folder);
+  if (folder !== undefined) enableCompileCache(folder);
 }
 
 /** Writes the cache now. Node writes it at the exit, which a killed process never reaches. */
 export function saveCompileCache(): void {
-  compileCache.flushCompileCache?.();
+  flushCompileCache();
 }
 
 /**

@@ -1,4 +1,4 @@
-// Reads the lines that a program has written. Since Node 24, `node:readline` also ends a line at
+// Reads the lines that a program has written. `node:readline` also ends a line at
 // U+2028 and U+2029, which JSON does not escape.
 import type { Readable } from "node:stream";
 

@@ -1,6 +1,5 @@
 import { AssertionError } from "../common/assert.ts";
 import { bugIn, type FatalError } from "../common/errors.ts";
-import { deferred } from "../common/promises.ts";
 import { isError } from "../common/realms.ts";
 import type { NodeLogger } from "../server/node-logger.ts";
 import { EXIT, reportOf } from "./failure.ts";
@@ -38,7 +37,7 @@ export function exitOnUnexpected(logger: NodeLogger): void {
  * that fails must not wait for its stdin.
  */
 export function stopRequests(): Promise<number> {
-  const requested = deferred<number>();
+  const requested = Promise.withResolvers<number>();
   let count = 0;
   const request = (exitCode: number) => {
     if (++count > 1) process.exit(exitCode);

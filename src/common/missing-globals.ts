@@ -5,13 +5,6 @@
 import { clearImmediate, setImmediate } from "node:timers";
 import { TextDecoder, TextEncoder } from "node:util";
 
-// `using` needs these symbols, which Node 20 has only in its main context.
-for (const name of ["dispose", "asyncDispose"] as const) {
-  if (Symbol[name] === undefined) {
-    Object.defineProperty(Symbol, name, { value: Symbol.for(`nodejs.${name}`) });
-  }
-}
-
 // Jest's jsdom lacks these. Imports cannot replace them, because dependencies use them too.
 const NEEDED = { clearImmediate, setImmediate, TextDecoder, TextEncoder };
 for (const [name, value] of Object.entries(NEEDED)) {

@@ -1,7 +1,6 @@
 import { noAnswerWithin } from "./connection-failures.ts";
 import { LogError } from "./errors.ts";
 import { afterCongestion, type Scheduler, type SinceCongested } from "./ports.ts";
-import { deferred } from "./promises.ts";
 
 /**
  * Limits how long an operation may take. A scope ends when the first of its signals aborts or the
@@ -82,7 +81,7 @@ export async function within<T>(signal: AbortSignal, promise: Promise<T>): Promi
     promise.catch(() => undefined);
     throw LogError.from(signal.reason);
   }
-  const ended = deferred<never>();
+  const ended = Promise.withResolvers<never>();
   const end = () => ended.reject(LogError.from(signal.reason));
   signal.addEventListener("abort", end, { once: true });
   try {

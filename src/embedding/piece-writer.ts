@@ -40,7 +40,7 @@ export class PieceWriter {
   }
 
   async write(chunk: Uint8Array): Promise<void> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#filled === this.#buffer.length) {
         this.#flush();
         await this.#drainTo(PIECES_IN_FLIGHT - 1);

@@ -176,7 +176,7 @@ export class ReplicatedState<Result> implements StateNode<Result> {
   /** Returns the end of the committed log, or infinity if no leader confirms it in time. */
   async #committedEnd(timeoutMs: number): Promise<number> {
     const { clock, log, progress, scheduler } = this.#context;
-    for (const endMs = clock.nowMs() + timeoutMs; clock.nowMs() <= endMs; ) {
+    for (const endMs = clock.nowMs() + timeoutMs; clock.nowMs() <= endMs;) {
       if (progress.refusal !== undefined) throw progress.refusal;
       try {
         return await log.end("linearizable");

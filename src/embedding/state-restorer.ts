@@ -68,7 +68,7 @@ export class StateRestorer {
   async *piecesOf({ firstOffset, id, last }: StateSnapshot): AsyncGenerator<Uint8Array> {
     const { log, stopping } = this.#context;
     let number = 0;
-    for (let next = firstOffset; next <= last.offset; ) {
+    for (let next = firstOffset; next <= last.offset;) {
       if (this.#slice.isOver) await this.#slice.next();
       const batch = await log.read(next);
       if (batch === undefined) {

@@ -4,7 +4,6 @@ import { TimeSlice } from "../client/time-slice.ts";
 import { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Cancel, randomHex } from "../common/ports.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
 import { messageOf } from "../common/realms.ts";
 import { sleep, within } from "../common/scope.ts";
 import type { LeaderTerms } from "./leader-terms.ts";
@@ -31,10 +30,13 @@ interface Attempt {
   readonly id: string;
   readonly ending: AbortController;
   /** Resolves when the state has reached the first piece, and the machine has frozen its view. */
-  readonly frozen: Deferred<{ readonly facts: SnapshotFacts; readonly chunks: SnapshotChunks }>;
+  readonly frozen: PromiseWithResolvers<{
+    readonly facts: SnapshotFacts;
+    readonly chunks: SnapshotChunks;
+  }>;
   chunks?: Promise<SnapshotChunks>;
   /** Resolves when no further chunk will be used. */
-  readonly copied: Deferred<void>;
+  readonly copied: PromiseWithResolvers<void>;
   /** The size of the pieces so far, while the snapshot is incomplete. */
   incompleteBytes: number;
 }
@@ -55,7 +57,7 @@ export class StateSaver {
   #attempt: Attempt | undefined;
   #ended: Promise<void> = Promise.resolve();
   /** The callers that wait for the next snapshot. One that has begun may lack their records. */
-  #request: Deferred<SavedState> | undefined;
+  #request: PromiseWithResolvers<SavedState> | undefined;
   readonly #pause = new DoublingDelay(SAVE_AGAIN_MS.first, SAVE_AGAIN_MS.longest);
   #cancelPause: Cancel | undefined;
   /** Whether `apply` is waiting for the last chunk of a snapshot. */
@@ -96,7 +98,7 @@ export class StateSaver {
 
   /** Saves the state now, and resolves after the trim. */
   request(): Promise<SavedState> {
-    this.#request ??= deferred();
+    this.#request ??= Promise.withResolvers();
     const { promise } = this.#request;
     this.consider();
     return promise;
@@ -168,8 +170,8 @@ export class StateSaver {
     this.#attempt = {
       id,
       ending: new AbortController(),
-      frozen: deferred(),
-      copied: deferred(),
+      frozen: Promise.withResolvers(),
+      copied: Promise.withResolvers(),
       incompleteBytes: 0,
     };
     this.#ended = this.#run(this.#attempt, saves, request).then(() => {
@@ -178,7 +180,11 @@ export class StateSaver {
     });
   }
 
-  async #run(attempt: Attempt, saves: boolean, request?: Deferred<SavedState>): Promise<void> {
+  async #run(
+    attempt: Attempt,
+    saves: boolean,
+    request?: PromiseWithResolvers<SavedState>,
+  ): Promise<void> {
     const { embedded, node, progress } = this.#context;
     const { signal } = attempt.ending;
     try {

@@ -49,7 +49,7 @@ export class ObjectSplitter {
    * @throws LogError INVALID_ARGUMENT | RECORD_TOO_LARGE
    */
   *split(chunk: Buffer): Generator<Buffer> {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#depth === 0 && !this.#beginsObject(chunk[at] as number)) {
         at++;
         continue;

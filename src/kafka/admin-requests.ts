@@ -1,7 +1,6 @@
 /** Helpers for the requests that administer topics: time limits, access checks and results. */
 import { LogError, withHint } from "../common/errors.ts";
 import { MAX_LOGS, MAX_MEMBERS } from "../common/limits.ts";
-import { deferred } from "../common/promises.ts";
 import { Scope, within } from "../common/scope.ts";
 import { leaderIn, type LogApi } from "../runtime/node-api.ts";
 import { type CallNetwork, visibleError } from "../wire/call-network.ts";
@@ -39,7 +38,7 @@ export class RequestScope extends Scope {
     super();
     const limitMs = timeoutMs > 0 ? Math.min(timeoutMs, LONGEST_CHANGE_MS) : LONGEST_CHANGE_MS;
     this.follow(session.signal).limit(scheduler, limitMs);
-    this.#ended = within(this.signal, deferred<never>().promise);
+    this.#ended = within(this.signal, Promise.withResolvers<never>().promise);
     this.#ended.catch(() => undefined);
   }
 

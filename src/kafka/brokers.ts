@@ -1,7 +1,6 @@
 import { hostOf, portOf } from "../common/address.ts";
 import type { NodeId } from "../common/brand.ts";
 import { brokerIdOf } from "../common/broker-id.ts";
-import { deferred } from "../common/promises.ts";
 import type { ServiceContext } from "../service/context.ts";
 
 /** The answer of another member is used for this long before the member is asked again. */
@@ -60,7 +59,7 @@ export class Brokers {
     );
     if (asked.length > 0) {
       const isFirst = [...this.#known.values()].some((one) => one.answeredMs === -Infinity);
-      const late = deferred<void>();
+      const late = Promise.withResolvers<void>();
       const cancel = scheduler.after(isFirst ? FIRST_TIMEOUT_MS : TIMEOUT_MS, late.resolve);
       await Promise.race([Promise.all(asked), late.promise]);
       cancel();

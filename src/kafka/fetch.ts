@@ -2,7 +2,6 @@ import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
 import { partitionName } from "../common/partition-name.ts";
-import { deferred } from "../common/promises.ts";
 import type { ReadAnswer } from "../runtime/replica/reads/read-api.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "../service/context.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
@@ -75,7 +74,7 @@ async function untilNews(
   closed: AbortSignal,
 ): Promise<boolean> {
   if (closed.aborted) return false;
-  const news = deferred<boolean>();
+  const news = Promise.withResolvers<boolean>();
   const [found, giveUp] = [() => news.resolve(true), () => news.resolve(false)];
   const stops = partitions.map((partition) => partition.watch(found));
   const cancel = scheduler.after(endMs - clock.nowMs(), giveUp);

@@ -3,7 +3,6 @@ import type { ProducerStamp } from "../common/frame.ts";
 import { kafkaSequence } from "../common/kafka-sequence.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS, MAX_MESSAGE_BYTES } from "../common/limits.ts";
 import { partitionName } from "../common/partition-name.ts";
-import { deferred } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 import { appendOrRefuse } from "../service/append.ts";
 import type { ServiceContext } from "../service/context.ts";
@@ -207,7 +206,7 @@ class PartitionAppend {
     recordCount: number,
     producer: ProducerStamp | undefined,
   ): Promise<TimedOffset> {
-    const outcome = deferred<TimedOffset>();
+    const outcome = Promise.withResolvers<TimedOffset>();
     let timestamp = NO_TIME;
     const onStamp = (stampMs: number): void => {
       timestamp = stampMs;

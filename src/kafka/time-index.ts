@@ -47,7 +47,7 @@ export class TimeIndex {
   async firstAt(log: TimedLog, time: number): Promise<TimedOffset | undefined> {
     const { start, end } = log;
     if (start < (this.#ranges[0]?.from ?? 0)) this.#ranges = [];
-    for (let from = this.#skip(start, time); from < end; ) {
+    for (let from = this.#skip(start, time); from < end;) {
       const read = await log.read(from);
       this.#note(log, from, read);
       const found = read.peaks.find(({ timestamp }) => timestamp >= time);
@@ -64,7 +64,7 @@ export class TimeIndex {
     // A range's `highest` is only an upper bound, because the record with that time may have been
     // deleted. So the records are read again, beginning with the range that has the highest bound.
     for (const range of this.#ranges.toSorted((one, other) => other.highest - one.highest)) {
-      for (let from = Math.max(range.from, log.start); from < range.to && time < range.highest; ) {
+      for (let from = Math.max(range.from, log.start); from < range.to && time < range.highest;) {
         const { peaks, next } = await log.read(from);
         time = Math.max(time, peaks.at(-1)?.timestamp ?? NO_TIME);
         from = next;

@@ -10,7 +10,7 @@ import type { WorkingCopy } from "./working-copy.ts";
 const TYPE_CHECK = [
   ["--ignoreConfig", "--noEmit", "--pretty", "false"],
   ["--noImplicitAny", "false", "--skipLibCheck"],
-  ["--target", "es2023", "--lib", "es2023,webworker", "--types", ""],
+  ["--target", "es2025", "--lib", "es2025,webworker", "--types", ""],
 ].flat();
 
 const UNTYPED_ADVICE = "Declare it, or begin the file with the line: // @ts-nocheck";
@@ -34,7 +34,7 @@ export async function translate(file: string, text: string): Promise<Compiled> {
   const { code, map } = await transform(text, {
     loader: "ts",
     format: "cjs",
-    target: "node20",
+    target: "es2025",
     sourcemap: true,
     // esbuild then rewrites async functions to use the global `Promise`, which a lab can forbid.
     supported: { "async-await": false },

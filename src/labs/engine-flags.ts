@@ -10,8 +10,6 @@ export const ENGINE_FLAGS: readonly string[] = [
   "--initial-old-space-size=128",
   "--no-incremental-marking",
   "--no-allocation-site-pretenuring",
-  // These are twenty and four times the defaults. Each version of Node has only one of the flags.
-  process.version.startsWith("v20.")
-    ? "--interrupt-budget=1500000"
-    : "--invocation-count-for-turbofan=12000",
+  // This is four times the default.
+  "--invocation-count-for-turbofan=12000",
 ];

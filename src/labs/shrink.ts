@@ -15,7 +15,7 @@ export function shrinkSteps<Step>(
     return found !== undefined;
   };
 
-  for (let before: readonly Step[] | undefined; before !== best; ) {
+  for (let before: readonly Step[] | undefined; before !== best;) {
     before = best;
     for (let count = best.length >> 1; count > 0; count >>= 1) {
       for (let at = best.length - count; at >= 0; at -= count) adopts(best.toSpliced(at, count));

@@ -2,7 +2,6 @@ import { Offset } from "../common/brand.ts";
 import { FatalError, LogError } from "../common/errors.ts";
 import { type Frame, frameLength } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
-import { deferred, type Deferred } from "../common/promises.ts";
 import { messageOf } from "../common/realms.ts";
 import { sleep } from "../common/scope.ts";
 import type { LogApi } from "../runtime/node-api.ts";
@@ -18,7 +17,7 @@ type AppliedLog = Pick<LogApi, "replica">;
 
 interface CatchUp {
   readonly upTo: Offset;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /**
@@ -32,7 +31,7 @@ export class CommandApplier {
   readonly #fail: (error: FatalError) => void;
   /** The prefix of this process's command ids. No other process in the log uses it. */
   readonly #session: string;
-  readonly #expected = new Map<string, Deferred<CommandResult>>();
+  readonly #expected = new Map<string, PromiseWithResolvers<CommandResult>>();
   readonly #recordBytes = new Map<number, number>();
   #catchUps: CatchUp[] = [];
   #next = Offset(0);
@@ -64,7 +63,7 @@ export class CommandApplier {
   /** Returns the id for a new command, and a promise that resolves when the command is applied. */
   expectCommand(): { readonly id: string; readonly result: Promise<CommandResult> } {
     const id = `${this.#session}.${this.#commands++}`;
-    const result = deferred<CommandResult>();
+    const result = Promise.withResolvers<CommandResult>();
     this.#expected.set(id, result);
     return { id, result: result.promise };
   }
@@ -77,7 +76,7 @@ export class CommandApplier {
   /** Resolves when every record below `offset` is applied. */
   caughtUp(offset: Offset): Promise<void> {
     if (offset <= this.#next) return Promise.resolve();
-    const done = deferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#catchUps.push({ upTo: offset, done });
     return done.promise;
   }

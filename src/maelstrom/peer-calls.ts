@@ -2,7 +2,6 @@ import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { isPlainObject } from "../common/json-fields.ts";
 import type { Scheduler } from "../common/ports.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
 import type { Body } from "./message.ts";
 
 /** Sends a body to another node. The message may be delayed or lost. */
@@ -13,7 +12,7 @@ type Answerer = (from: NodeId, question: Body) => Promise<Body>;
 
 interface PendingCall {
   readonly of: NodeId;
-  readonly answer: Deferred<Body>;
+  readonly answer: PromiseWithResolvers<Body>;
 }
 
 /** The most calls that may wait for an answer at the same time. */
@@ -57,7 +56,7 @@ export class PeerCalls {
     if (this.#closed || this.#asked.size >= MAX_ASKED) {
       return Promise.reject(new LogError("UNAVAILABLE", `${peer} cannot be asked`));
     }
-    const answer = deferred<Body>();
+    const answer = Promise.withResolvers<Body>();
     const ask = `${this.#session}.${this.#count++}`;
     this.#asked.set(ask, { of: peer, answer });
     const cancel = this.#scheduler.after(timeoutMs, () => {

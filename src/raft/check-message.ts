@@ -162,7 +162,7 @@ function checkHeld(
   let first = next(prev.index);
   for (const run of entries) {
     const last = smaller(plus(first, run.count - 1), shared);
-    for (let index = larger(first, state.log.prev.index); index <= last; ) {
+    for (let index = larger(first, state.log.prev.index); index <= last;) {
       const entry = { index, term: run.term };
       if (differs(state, entry)) return otherEntry(state, entry);
       index = index <= state.log.prev.index ? next(index) : next(state.log.endOfRunAt(index));

@@ -1,6 +1,6 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
-import { deferred, inMicrotask } from "../common/promises.ts";
+import { inMicrotask } from "../common/promises.ts";
 import { inNextTurn } from "../common/system-ports.ts";
 import type { NodeService } from "../service/handlers.ts";
 import type { CallName, CallNetwork, Channel, ServerDuplex } from "../wire/call-network.ts";
@@ -149,7 +149,7 @@ async function* responses(
   signal: AbortSignal,
 ): AsyncGenerator<object, void, void> {
   const offered: { response: object; taken: (() => void) | undefined }[] = [];
-  let changed = deferred<void>();
+  let changed = Promise.withResolvers<void>();
   let end: { readonly error: LogError | undefined } | undefined;
 
   const offer = (response: object, taken?: () => void): void => {
@@ -177,7 +177,7 @@ async function* responses(
         if (next.taken !== undefined) inNextTurn(next.taken);
         yield next.response;
       } else if (end === undefined) {
-        await (changed = deferred()).promise;
+        await (changed = Promise.withResolvers()).promise;
       } else {
         if (end.error !== undefined) throw end.error;
         return;

@@ -2,7 +2,6 @@
 // node needs a majority's confirmation before it answers that something does not exist, and a list
 // says whether it was confirmed.
 import type { Scheduler } from "../common/ports.ts";
-import { deferred } from "../common/promises.ts";
 import type { LogApi } from "../runtime/node-api.ts";
 
 /**
@@ -30,7 +29,7 @@ export async function confirmedLogs(
     }
   });
 
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   const cancel = scheduler.after(timeoutMs, resolve);
   await Promise.race([Promise.allSettled(asked), promise]);
   cancel();

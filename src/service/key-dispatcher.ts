@@ -4,7 +4,6 @@ import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { type Frame, payloadOf } from "../common/frame.ts";
 import type { Scheduler } from "../common/ports.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
 import { keyName } from "../runtime/replica/features/compaction/ordered-keys.ts";
 import type { ReadApi } from "../runtime/replica/reads/read-api.ts";
 import { bytesOfRun } from "../runtime/replica/reads/record-source.ts";
@@ -236,7 +235,7 @@ export class KeySubscription implements Disposable {
   #next = 0 as Offset;
   /** No record from this offset up to the dispatcher's position matches the tail's key filter. */
   #quietFrom: Offset;
-  #sleep: Deferred<void> | undefined;
+  #sleep: PromiseWithResolvers<void> | undefined;
 
   constructor(dispatcher: KeyDispatcher, interest: Interest, signal: AbortSignal) {
     this.interest = interest;
@@ -276,7 +275,7 @@ export class KeySubscription implements Disposable {
     this.#next = Math.max(this.#next, sent) as Offset;
     const isDue = this.mustRead || this.position >= this.end;
     if (!isDue && !this.#signal.aborted && this.#dispatcher.error === undefined) {
-      this.#sleep = deferred();
+      this.#sleep = Promise.withResolvers();
       this.#dispatcher.sleeps(this);
       await this.#sleep.promise;
     }

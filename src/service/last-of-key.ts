@@ -137,7 +137,7 @@ class BackwardSearch {
   async #inRange(from: number, to: number, maxBytes: number): Promise<Found | undefined> {
     const offsets: number[] = [];
     let first = from;
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const page = this.#readBytes < maxBytes ? await this.#read(at) : undefined;
       if (page === undefined) return undefined;
 

@@ -72,7 +72,7 @@ export async function readPage(
 ): Promise<SizedResponse<ReadResponse>> {
   if (request.atTimestamp !== undefined) return readAtTime(context, request, signal, share);
 
-  for (let next = request; ; ) {
+  for (let next = request; ;) {
     const page = await readOnce(context, next, signal, share);
     const { highWatermark, nextOffset, records } = page.response;
     // A reader of frames wants the entries without records too. Any other one may take an empty

@@ -2,7 +2,6 @@ import { Amounts } from "../common/budget.ts";
 import { LogError } from "../common/errors.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
 import type { Scheduler } from "../common/ports.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
 import type { NodeMetrics } from "../runtime/observers/metrics/metrics.ts";
 import type { CallLink, ServerCall } from "../wire/call-network.ts";
 
@@ -43,7 +42,7 @@ export class ReaderBudget {
   /** The tick at which each read in progress began. Its size is not known before it ends. */
   readonly #reading = new Map<ReaderShare, number>();
   /** The connections take turns, so that one with many readers does not hold up the others. */
-  readonly #waiting = new Map<CallLink, Map<ReaderShare, Deferred<void>>>();
+  readonly #waiting = new Map<CallLink, Map<ReaderShare, PromiseWithResolvers<void>>>();
   #evictions = 0;
   #ticks = 0;
   #isTicking = false;
@@ -93,8 +92,8 @@ export class ReaderBudget {
     if (share.isClosed) return Promise.reject(READER_GONE);
     const { link } = share;
     if (this.#mayRead(link)) return void this.#reading.set(share, this.#ticks);
-    const turn = deferred<void>();
-    const turns = this.#waiting.get(link) ?? new Map<ReaderShare, Deferred<void>>();
+    const turn = Promise.withResolvers<void>();
+    const turns = this.#waiting.get(link) ?? new Map<ReaderShare, PromiseWithResolvers<void>>();
     this.#waiting.set(link, turns.set(share, turn));
     this.#keepTicking();
     return turn.promise;

@@ -31,7 +31,7 @@ export async function differsFromLastBatch(
   // Retention and compaction may have deleted some of the records, which then prove nothing.
   const end = batch.offset + checksums.length;
   let differs = false;
-  for (let from: number = batch.offset; (from = Math.max(from, reader.logStartOffset)) < end; ) {
+  for (let from: number = batch.offset; (from = Math.max(from, reader.logStartOffset)) < end;) {
     const answer = await reader.read(from as Offset, PAGE_BYTES, "local");
     for (const frame of iterateFrames(frameBytes(answer))) {
       if (frame.header.baseOffset >= end) break;

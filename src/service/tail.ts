@@ -1,6 +1,5 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
 import { within } from "../common/scope.ts";
 import type { LogOffsets, ReadAnswer, ReadApi } from "../runtime/replica/reads/read-api.ts";
 import type { ReplicaApi } from "../runtime/replica/replica-api.ts";
@@ -124,7 +123,7 @@ export async function* tailMessages(
       reader.nextOffset = position;
       whole?.reached(position);
       // The reader ends the call. It would take an end from this side for a fault.
-      if (position >= end) await within(signal, deferred<never>().promise);
+      if (position >= end) await within(signal, Promise.withResolvers<never>().promise);
       if (selection !== undefined && position >= highWatermark) {
         subscription ??= context.keyDispatchers.subscribe(
           { reader: replica.reader, unexpected: context.log.unexpected },
@@ -282,7 +281,7 @@ class BoundedWriter {
   readonly #context: ServiceContext;
   readonly #share: ReaderShare;
   readonly #signal: AbortSignal;
-  #room: Deferred<void> | undefined;
+  #room: PromiseWithResolvers<void> | undefined;
 
   constructor(context: ServiceContext, call: TailCall, share: ReaderShare, signal: AbortSignal) {
     this.#call = call;
@@ -313,7 +312,7 @@ class BoundedWriter {
     this.#signal.throwIfAborted();
     if (this.#hasRoom) return;
 
-    this.#room = deferred();
+    this.#room = Promise.withResolvers();
     await this.#room.promise;
     this.#room = undefined;
   }

@@ -84,7 +84,7 @@ export class VirtualTime {
   }
 
   #siftUp(from: number): void {
-    for (let at = from; at > 0; ) {
+    for (let at = from; at > 0;) {
       const parent = (at - 1) >> 1;
       if (!this.#swapIfEarlier(at, parent)) return;
       at = parent;
@@ -92,7 +92,7 @@ export class VirtualTime {
   }
 
   #siftDown(): void {
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       const left = at * 2 + 1;
       const child = this.#isEarlier(left + 1, left) ? left + 1 : left;
       if (!this.#swapIfEarlier(child, at)) return;

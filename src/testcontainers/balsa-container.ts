@@ -150,7 +150,7 @@ export class BalsaContainer extends library.GenericContainer {
     return this;
   }
 
-  /** Sets the image to which the installed package is copied. The default is `node:24-slim`. */
+  /** Sets the image to which the installed package is copied. The default is `node:26-slim`. */
   withBaseImage(image: string): this {
     if (this.#image !== undefined) {
       throw invalid(

@@ -9,11 +9,15 @@ import { packagePath } from "../server/package-files.ts";
 import { InstalledFiles } from "./installed-files.ts";
 import { type Engine, library } from "./library.ts";
 
-export const DEFAULT_BASE_IMAGE = "node:24-slim";
+export const DEFAULT_BASE_IMAGE = "node:26-slim";
 /** With the registry `localhost`, no engine asks the internet for this name. */
 const REPOSITORY = "localhost/balsa-testcontainers";
 
-type PullOptions = Parameters<Engine["image"]["pull"]>[1];
+interface PullOptions {
+  /** Whether to pull an image that the engine has. With "never", no image is pulled. */
+  readonly force: boolean | "never";
+  readonly platform: string | undefined;
+}
 
 /** A cluster that starts during a build waits for that image. */
 const builds = new Sequencer();
@@ -56,15 +60,18 @@ export function installedImage(engine: Engine, base: string, pull: PullOptions):
 export async function pulled(
   engine: Engine,
   image: string,
-  pull: PullOptions,
+  { force, platform }: PullOptions,
 ): Promise<{ readonly Id: string }> {
   const name = library.ImageName.fromString(image);
   try {
-    await engine.image.pull(name, pull);
+    if (force !== "never") await engine.image.pull(name, { force, platform });
     return await engine.image.inspect(name);
   } catch (cause) {
     throw new LogError("UNAVAILABLE", `cannot pull the image ${name.string}: ${reasonOf(cause)}`, {
-      hint: "check its name, and that the engine reaches its registry",
+      hint:
+        force === "never"
+          ? "the pull policy forbids that, so load the image into the engine first"
+          : "check its name, and that the engine reaches its registry",
       cause,
     });
   }

@@ -19,7 +19,6 @@ import {
 } from "../common/moments.ts";
 import { nearest } from "../common/text/nearest.ts";
 import type { Cancel } from "../common/ports.ts";
-import { deferred } from "../common/promises.ts";
 import { checkDuration, DEFAULT_TIMEOUT_MS } from "./arguments.ts";
 
 export interface FailpointOptions {
@@ -163,7 +162,7 @@ export class Failpoints {
     const counter = new FailpointCounter(rule);
     const what = `the moment ${placeText(rule)}`;
 
-    const result = deferred<Reached<Name>>();
+    const result = Promise.withResolvers<Reached<Name>>();
     // This prevents an unhandled rejection if the test never awaits the failpoint's `reached`.
     result.promise.catch(() => undefined);
 

@@ -3,7 +3,6 @@ import type { NodeId } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import type { LogId } from "../common/log-id.ts";
 import { afterCongestion, type Scheduler } from "../common/ports.ts";
-import { deferred } from "../common/promises.ts";
 import { sleep } from "../common/scope.ts";
 import type { AppendEntries, Message } from "../raft/index.ts";
 import type { Method } from "../wire/method.ts";
@@ -332,7 +331,7 @@ export class GrpcPeer {
     // A late answer is useless to the core, but a repair keeps waiting as long as bytes move.
     const sinceCongested = coreKey === undefined ? this.#connection.congestion.sinceMs : undefined;
 
-    const answered = deferred<{ answer: Response; metadata: Metadata | undefined }>();
+    const answered = Promise.withResolvers<{ answer: Response; metadata: Metadata | undefined }>();
     const { client, identity } = this.#connection;
     let metadata: Metadata | undefined;
     const call = client.makeUnaryRequest(

@@ -11,7 +11,6 @@ import { invalid, LogError } from "../common/errors.ts";
 import { MAX_MEMBERS } from "../common/limits.ts";
 import type { LogId } from "../common/log-id.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
-import { type Deferred, deferred } from "../common/promises.ts";
 import type { AppendEntriesResult, ReadIndexResult, RequestVoteResult } from "../raft/index.ts";
 import type { Connections } from "../wire/ports/connections.ts";
 import { accept } from "../wire/call-network.ts";
@@ -482,7 +481,7 @@ class IncomingStream {
 
 interface Pending<Request, Response> {
   readonly request: Request;
-  readonly answered: Deferred<Response>;
+  readonly answered: PromiseWithResolvers<Response>;
   readonly cancelTimer: Cancel;
 }
 
@@ -519,7 +518,7 @@ export class PendingCalls<Request, Response> {
     const cancelTimer = this.#scheduler.after(this.#timeoutMs, () =>
       this.answer(key, new LogError("TIMEOUT", "there was no answer in time")),
     );
-    const answered = deferred<Response>();
+    const answered = Promise.withResolvers<Response>();
     this.#calls.set(key, { request, answered, cancelTimer });
     return answered.promise;
   }

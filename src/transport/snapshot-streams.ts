@@ -4,7 +4,7 @@ import type { NodeId } from "../common/brand.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { MAX_SNAPSHOT_BYTES } from "../common/limits.ts";
 import type { Cancel, Scheduler } from "../common/ports.ts";
-import { type Deferred, deferred, Sequencer } from "../common/promises.ts";
+import { Sequencer } from "../common/promises.ts";
 import type {
   LogPeerHandler,
   SnapshotOffer,
@@ -35,7 +35,7 @@ interface SendingPorts {
 export class SnapshotSending {
   readonly #source: SnapshotSource;
   readonly #ports: SendingPorts;
-  readonly #finished = deferred<void>();
+  readonly #finished = Promise.withResolvers<void>();
   readonly #forgetSignal: () => void;
   #open = true;
   #offered = false;
@@ -43,7 +43,7 @@ export class SnapshotSending {
   #position = 0;
   #acknowledged = 0;
   /** Resolved when the window moves, or the transfer ends. */
-  #moved: Deferred<void> | undefined;
+  #moved: PromiseWithResolvers<void> | undefined;
   #cancelStall: Cancel;
 
   constructor(source: SnapshotSource, signal: AbortSignal, ports: SendingPorts) {
@@ -112,7 +112,7 @@ export class SnapshotSending {
     const { chunkBytes, windowBytes } = this.#ports.window;
     while (this.#open && this.#position < totalBytes) {
       if (this.#position + chunkBytes > this.#acknowledged + windowBytes) {
-        this.#moved = deferred<void>();
+        this.#moved = Promise.withResolvers<void>();
         await this.#moved.promise;
         continue;
       }

@@ -48,7 +48,7 @@ type SearchStep = (
 /** Returns the offset at which a read must start to get the last `count` records before `end`. */
 export async function startOfLast(count: number, end: number, step: SearchStep): Promise<number> {
   let start = end;
-  for (let left = count, before = end; left > 0; ) {
+  for (let left = count, before = end; left > 0;) {
     const found = await step(left, before);
     start = found.firstOffset ?? start;
     left -= found.count;

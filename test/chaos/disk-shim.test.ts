@@ -97,7 +97,7 @@ describe("the disk fault shim", () => {
   it.each(["write", "sync"])("delays every %s until the fault ends", async (what) => {
     switches.set("n1", { kind: "hang" });
     // Once the fault is active, a request stays unanswered, however much output is read.
-    for (let answered = true; answered; ) {
+    for (let answered = true; answered;) {
       const before = lines.length;
       child.stdin?.write(`${what}\n`);
       for (let i = 0; i < 20 && lines.length === before; i++) await ask("read");

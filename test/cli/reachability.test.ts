@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, isIP } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import { connectError } from "../../src/cli/connection/reachability.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { Semaphore } from "../../src/common/semaphore.ts";
 import { OWN_THREADS, useNameService } from "../../src/wire/name-lookup.ts";
 
@@ -20,7 +19,7 @@ it("A node is reached although the process for lookups starts slowly", async () 
   onTestFinished(() => void server.close());
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
-  const started = deferred<void>();
+  const started = Promise.withResolvers<void>();
   lookUpAfter(() => started.promise);
 
   const attempt = connectError(`n1.test:${port}`);
@@ -32,6 +31,6 @@ it("A node is reached although the process for lookups starts slowly", async () 
 });
 
 it("An attempt ends although the lookup of its name hangs", async () => {
-  lookUpAfter((host) => isIP(host) || deferred<void>().promise);
+  lookUpAfter((host) => isIP(host) || Promise.withResolvers<void>().promise);
   expect(await connectError("hangs.test:1")).toBe("no answer");
 });

@@ -4,7 +4,6 @@ import { describe, expect, it, vi } from "vitest";
 import { openClient } from "../../src/client/log-client.ts";
 import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { codecs, connect, type LeaderInfo } from "../../src/index.ts";
 import type { Channel } from "../../src/wire/call-network.ts";
@@ -44,7 +43,7 @@ describe("connect", () => {
       return () => void timers.delete(run);
     };
 
-    const silence = deferred<never>();
+    const silence = Promise.withResolvers<never>();
     const askPaused = vi.fn<() => Promise<never>>(() => silence.promise);
     const askRunning = async () => ({ nodes: [{ clusterId: "c0ffee" }] });
     const channel = (address: string) =>

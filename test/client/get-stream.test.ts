@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { backgroundScheduler, systemClock } from "../../src/common/system-ports.ts";
 import { type Client, codecs, connect, type View } from "../../src/index.ts";
 import { type FakeCluster, startFakeCluster } from "../support/fake-cluster.ts";
@@ -64,8 +63,8 @@ describe("consecutive linearizable gets", () => {
     await readersOf(() => many(20));
     expect(cluster.nodes.map(({ reads }) => reads.length / readsOfGet)).toEqual([16, 4]);
 
-    const asked = deferred<void>();
-    const answer = deferred<void>();
+    const asked = Promise.withResolvers<void>();
+    const answer = Promise.withResolvers<void>();
     leader.keysAsked = () => (asked.resolve(), answer.promise);
     const slow = view.get("k");
     await asked.promise;
@@ -85,7 +84,7 @@ describe("consecutive linearizable gets", () => {
   });
 
   it("are answered by another node when the leader is silent", async () => {
-    leader.keysAsked = () => deferred<void>().promise;
+    leader.keysAsked = () => Promise.withResolvers<void>().promise;
     const value = view.get("k");
     passPeriod();
     passPeriod();
@@ -93,7 +92,7 @@ describe("consecutive linearizable gets", () => {
   });
 
   it("end when the caller's signal aborts or they time out", async () => {
-    leader.keysAsked = follower.keysAsked = () => deferred<void>().promise;
+    leader.keysAsked = follower.keysAsked = () => Promise.withResolvers<void>().promise;
     const caller = new AbortController();
     const aborted = view.get("k", { signal: caller.signal });
     await until(() => leader.reads.length > 0);

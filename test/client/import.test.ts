@@ -1,6 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type Batch, type ImportOptions, importRecords } from "../../src/client/producer/import.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { systemClock, systemScheduler } from "../../src/common/system-ports.ts";
 import { type Client, connect, LogError } from "../../src/index.ts";
 import { frameRecords } from "../../src/wire/records/frame-records.ts";
@@ -44,7 +43,7 @@ function run(input: AsyncIterable<Batch> | Batch[], options: Partial<ImportOptio
 /** Yields the batches, and then waits forever. */
 async function* open(batches: readonly Batch[]): AsyncGenerator<Batch> {
   yield* batches;
-  await deferred().promise;
+  await Promise.withResolvers().promise;
 }
 
 describe("An import", () => {
@@ -90,7 +89,7 @@ describe("An import", () => {
 
   it("sends nothing to the next leader after a batch with an unknown outcome", async () => {
     n1.autoCommit = false;
-    const refused = deferred<void>();
+    const refused = Promise.withResolvers<void>();
 
     async function* input() {
       const [first, ...rest] = numbers(3);
@@ -168,7 +167,7 @@ describe("An import", () => {
     const expire = (due: () => void) => timers.delete(due) && due();
 
     n1.autoCommit = false;
-    const acknowledged = deferred<void>();
+    const acknowledged = Promise.withResolvers<void>();
     async function* input() {
       yield* numbers(1);
       await until(() => n1.nextOffset === 1);

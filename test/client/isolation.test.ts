@@ -89,8 +89,6 @@ describe("What a callback stores with enterWith does not reach", () => {
   /** Returns a callback that notes the tenant that it finds, and then sets another. */
   function tenants() {
     const storage = new AsyncLocalStorage<string>();
-    // On Node 20, an enabled storage slows the promises of all later tests in this process.
-    onTestFinished(() => storage.disable());
     const found: unknown[] = [];
     const enter = (): void => {
       found.push(storage.getStore());

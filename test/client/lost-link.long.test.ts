@@ -19,7 +19,7 @@ describe.each([
 
     const failuresIn = async (durationMs: number) => {
       let failures = 0;
-      for (const endMs = host.clock.nowMs() + durationMs; host.clock.nowMs() < endMs; ) {
+      for (const endMs = host.clock.nowMs() + durationMs; host.clock.nowMs() < endMs;) {
         await call().catch(() => failures++);
         await host.sleep(50);
       }

@@ -268,7 +268,7 @@ describe("An append that expects an offset", () => {
 
     const count = async (program: string) => {
       const producer = named(program);
-      for (let mine = 0, nextOffset = from; mine < 20; ) {
+      for (let mine = 0, nextOffset = from; mine < 20;) {
         try {
           const { offset } = await producer.append(
             { value: `${nextOffset}` },

@@ -1,6 +1,5 @@
 // Compactions overtake the readers of these tests, and remove records that they have yet to read.
 import { describe, expect, it, vi } from "vitest";
-import { deferred } from "../../src/common/promises.ts";
 import { codecs, type TailOptions } from "../../src/index.ts";
 import { startFaultRig } from "./fault-rig.ts";
 
@@ -77,7 +76,7 @@ describe("A tail up to an end, whose keys are written again while it stalls", ()
 
     const { reader } = simulation.hosts[0].node.named("orders").replica();
     const read = reader.read.bind(reader);
-    const [stalled, resumed] = [deferred<void>(), deferred<void>()];
+    const [stalled, resumed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     vi.spyOn(reader, "read").mockImplementationOnce(async (...args) => {
       stalled.resolve();
       await resumed.promise;

@@ -72,8 +72,6 @@ describe("A queue", () => {
     await cluster.until(() => seen.length > 0);
     stop.abort();
     await working;
-    // On Node 20, an enabled storage slows the promises of all later tests in this process.
-    storage.disable();
     expect(seen).toEqual(["mine"]);
   });
 

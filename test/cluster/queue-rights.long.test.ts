@@ -8,7 +8,6 @@ import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import { filesOf } from "../../src/chaos/process-config.ts";
 import { runBalsa } from "../support/cluster-commands.ts";
 import { LiveQueues } from "../../src/cli/page/live-queues.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
 import { eventually } from "../support/until.ts";
 
@@ -141,7 +140,7 @@ describe("A worker over TLS", () => {
   // Whether the survivor reconnects in time to keep its attempt depends on the machine's speed, so
   // test/client/queue-faults.long.test.ts checks that on a simulated clock.
   it("ends when it loses a right that it needs, and otherwise finishes its job", async () => {
-    const finish = deferred<void>();
+    const finish = Promise.withResolvers<void>();
     const stop = new AbortController();
     const started: string[] = [];
     const work = async (token: string) => {

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import type { LogError } from "../../src/common/errors.ts";
-import { deferred } from "../../src/common/promises.ts";
 import type { StateNode } from "../../src/embedding/state-machine.ts";
 import { journal, stateCluster } from "../support/state-cluster.ts";
 
@@ -63,7 +62,7 @@ describe("A slow apply", () => {
 
   it("does not delay the answer for the record before it", async () => {
     const { run, sleep, start } = await stateCluster();
-    const never = deferred<number>().promise;
+    const never = Promise.withResolvers<number>().promise;
     const state = await start(journal({ apply: ({ offset }) => (offset < 2 ? offset : never) }));
     await run(state.readable());
     const [, before] = ["a", "b", "c"].map((value) => state.append({ value }));
@@ -131,7 +130,7 @@ describe("A new command", () => {
 describe("leadership()", () => {
   it("waits for the records of earlier terms, and ends with the term or the node", async () => {
     const { follower, logOf, run, sleep, start } = await stateCluster(2);
-    const gate = deferred<number>();
+    const gate = Promise.withResolvers<number>();
     const first = await start(journal());
     const second = await start(journal({ apply: () => gate.promise }), follower);
     const { signal, term } = await run(first.leadership());

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import type { AppendAck } from "../../src/client/index.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { ReplicatedState } from "../../src/embedding/replicated-state.ts";
 import type { NodePorts } from "../../src/runtime/context.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
@@ -21,7 +20,7 @@ describe("The state of a follower", () => {
     const cluster = await SmallCluster.started(1, {}, { ports: observing });
     const { simulation } = cluster;
     const { node, process } = await cluster.follower();
-    const acknowledged = deferred<AppendAck>();
+    const acknowledged = Promise.withResolvers<AppendAck>();
     let count = 0;
     const state = new ReplicatedState({
       node: node!,

@@ -219,7 +219,7 @@ describe("a state machine that works for 5 ms on each record", () => {
       if (isTurnDue) withoutTurn++;
       isTurnDue = true;
       setImmediate(() => (isTurnDue = false));
-      for (const endMs = performance.now() + 5; performance.now() < endMs; );
+      for (const endMs = performance.now() + 5; performance.now() < endMs;);
       return Counter.prototype.apply.call(machine, record);
     };
     await using node = await start(Object.assign(machine, { apply }));

@@ -6,7 +6,6 @@ import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/chaos/free-ports.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { createNode, type EmbeddedNode, type LogRecord } from "../../src/embedding/create-node.ts";
 import { connect } from "../../src/index.ts";
 import { eventually } from "../support/until.ts";
@@ -197,7 +196,7 @@ describe("A state machine", () => {
   });
 
   it("may close its node on a command", async () => {
-    const closed = deferred<void>();
+    const closed = Promise.withResolvers<void>();
     const node: EmbeddedNode<number> = await start({
       apply: () => node.close().then(() => closed.resolve()),
     });

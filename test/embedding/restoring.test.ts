@@ -1,6 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { journal, stateCluster } from "../support/state-cluster.ts";
 
 const onDisk = () =>
@@ -68,7 +67,7 @@ describe("A restore", () => {
     };
     await save();
 
-    const gate = deferred<void>();
+    const gate = Promise.withResolvers<void>();
     let begun = 0;
     const slow = journal({
       async restoreChunks(chunks) {

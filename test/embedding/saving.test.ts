@@ -1,6 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { journal, stateCluster } from "../support/state-cluster.ts";
 
 const LONG = "x".repeat(3000);
@@ -8,7 +7,7 @@ const LONG = "x".repeat(3000);
 describe("A snapshot in chunks", () => {
   it("is exact although apply continues, and the machine reuses its buffer", async () => {
     const { cluster, logOf, run, start } = await stateCluster();
-    const gate = deferred<void>();
+    const gate = Promise.withResolvers<void>();
     let isFrozen = false;
 
     const state = await start(
@@ -87,7 +86,7 @@ describe("A snapshot in chunks", () => {
   it.each([
     ["throws", () => Promise.reject(new Error("no file")), "no file"],
     ["yields a text", () => Promise.resolve("text"), "yield a Uint8Array"],
-    ["hangs", () => deferred<void>().promise, "has not come for 60 s"],
+    ["hangs", () => Promise.withResolvers<void>().promise, "has not come for 60 s"],
   ])("is reported if its iterator %s, until one succeeds", async (_, fault, why) => {
     const { cluster, failures, logOf, reports, run, start, warnings } = await stateCluster();
     const faults = [fault];

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import { NODE_LIMITS } from "../../src/common/node-limits.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { KafkaBudgets, MAX_KAFKA_DECOMPRESSIONS } from "../../src/kafka/budgets.ts";
 import {
   KafkaConnection,
@@ -142,7 +141,7 @@ describe("the memory of all connections", () => {
 
   it("includes the answers that wait behind an append", async () => {
     const port = new Port();
-    const append = deferred<undefined>();
+    const append = Promise.withResolvers<undefined>();
     let begun = 0;
     const { connection, socket } = port.connect(async (_message, _session, { passTurn }) => {
       if (begun++ > 0) return answer;
@@ -182,7 +181,7 @@ describe("the open requests of a connection", () => {
     const open = [];
     const { connection } = port.connect(async (_message, _session, { passTurn }) => {
       await Promise.resolve();
-      const append = deferred();
+      const append = Promise.withResolvers();
       open.push(append);
       passTurn();
       return append.promise;
@@ -298,7 +297,7 @@ describe("compressed batches", () => {
     const cluster = await KafkaCluster.start();
     const leader = await cluster.leaderOf();
     const pending = cluster.host(leader).service?.pending;
-    const first = deferred<Uint8Array>();
+    const first = Promise.withResolvers<Uint8Array>();
     let begun = 0;
     cluster.decompress = () => {
       begun++;

@@ -94,7 +94,7 @@ describe("Fetch", () => {
     const expected = await cluster.recordsIn(log);
     expect(expected.length).toBeLessThan(30);
     const seen = [];
-    for (let next = 0; next < 60; ) {
+    for (let next = 0; next < 60;) {
       const { batches, values } = await fetch(next, { maxBytes: 1 });
       seen.push(...values);
       expect(batches.at(-1)?.nextOffset).toBeGreaterThan(next);

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import type { Scheduler } from "../../src/common/ports.ts";
-import { deferred } from "../../src/common/promises.ts";
 import { systemScheduler } from "../../src/common/system-ports.ts";
 import { RequestOrder } from "../../src/maelstrom/maelstrom-node.ts";
 import { turns } from "../support/until.ts";
@@ -10,7 +9,7 @@ function stage(after?: Scheduler["after"]) {
   const order = new RequestOrder({ ...systemScheduler, ...(after === undefined ? {} : { after }) });
   const begun: string[] = [];
   const ask = (name: string, ...lanes: readonly string[]) => {
-    const end = deferred<void>();
+    const end = Promise.withResolvers<void>();
     void order.run(lanes, () => {
       begun.push(name);
       return end.promise;

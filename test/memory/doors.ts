@@ -130,7 +130,7 @@ async function kafka({ kafka: address }: Doors): Promise<Door> {
     async readAll(end) {
       let offset = 0;
       while (offset < end) {
-        for (let rest = await fetchAt(offset, 1 << 20); rest.length > 0; ) {
+        for (let rest = await fetchAt(offset, 1 << 20); rest.length > 0;) {
           const { bytes, nextOffset } = openBatch(rest);
           [rest, offset] = [rest.subarray(bytes), nextOffset];
         }

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../src/common/errors.ts";
-import { type Deferred, deferred } from "../../src/common/promises.ts";
 import { BackgroundTask } from "../../src/runtime/background-task.ts";
 import { turns } from "../support/until.ts";
 
@@ -8,7 +7,7 @@ const FULL = new LogError("STORAGE_FULL", "the disk is full");
 
 /** A task whose steps and timers end when the test says so. */
 function bench() {
-  const steps: Deferred<void>[] = [];
+  const steps: PromiseWithResolvers<void>[] = [];
   const timers = new Set<{ readonly atMs: number; readonly run: () => void }>();
   const halts: unknown[] = [];
   const reports: unknown[] = [];
@@ -25,7 +24,7 @@ function bench() {
     unexpected: (thrown: unknown) => void reports.push(thrown),
   };
   const step = () => {
-    const ended = deferred<void>();
+    const ended = Promise.withResolvers<void>();
     steps.push(ended);
     return ended.promise;
   };

@@ -1,5 +1,4 @@
 import { describe, expect, it, vi } from "vitest";
-import { deferred } from "../../src/common/promises.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { cutOff, slowDisk } from "../client/fault-rig.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
@@ -37,7 +36,7 @@ it("A tail leaves a node without a leader, although its read there never ends", 
   const caller = new ClientProcess(simulation, simulation.fork());
   const client = await cluster.result(caller.connect({ endpoints: [follower.nodeId] }));
   const { reader } = follower.node.defaultLog.replica();
-  const read = vi.spyOn(reader, "read").mockReturnValue(deferred<never>().promise);
+  const read = vi.spyOn(reader, "read").mockReturnValue(Promise.withResolvers<never>().promise);
   const first = client.tail()[Symbol.asyncIterator]().next();
   await cluster.append("k", "v");
   await cluster.until("the follower reads", () => read.mock.calls.length > 0);

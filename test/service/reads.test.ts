@@ -36,7 +36,7 @@ describe("Raw frames of the largest batch", () => {
     await append(cluster, "e");
     const request = { ...READ, rawFrames: true, maxBytes };
     const read: string[] = [];
-    for (let fromOffset = 0; fromOffset < 5; ) {
+    for (let fromOffset = 0; fromOffset < 5;) {
       const answer = answerOf(await log.call("Read", { ...request, fromOffset }));
       read.push(...startsIn(answer.frames));
       fromOffset = answer.nextOffset;

@@ -69,9 +69,9 @@ export async function dockerBuild(cwd: string, words: readonly string[]): Promis
   });
 }
 
-/** Returns the variable with which Testcontainers takes that base image for `node:24-slim`. */
+/** Returns the variable with which Testcontainers takes that base image for `node:26-slim`. */
 export async function localBaseImage(): Promise<string> {
   await dockerBuild(repositoryPath("."), []);
-  await run("docker", ["tag", "balsa-base:test", "localhost/balsa-test/node:24-slim"]);
+  await run("docker", ["tag", "balsa-base:test", "localhost/balsa-test/node:26-slim"]);
   return "TESTCONTAINERS_HUB_IMAGE_NAME_PREFIX=localhost/balsa-test";
 }

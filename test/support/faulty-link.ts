@@ -48,7 +48,7 @@ function framesOf(sent: Buffer, direction: Direction, type?: keyof typeof FRAME_
 /** Returns the complete records or frames from byte `first` on. */
 function unitsOf(sent: Buffer, first: number, headBytes: number, lengthAt: (at: number) => number) {
   const units: { at: number; end: number; range: Range }[] = [];
-  for (let at = first; at + headBytes <= sent.length; ) {
+  for (let at = first; at + headBytes <= sent.length;) {
     const end = at + headBytes + lengthAt(at);
     if (end <= sent.length) units.push({ at, end, range: [at + 1, end - 1] });
     at = end;

@@ -1,4 +1,3 @@
-import { type Deferred, deferred } from "../../src/common/promises.ts";
 import { MessageSplitter } from "../../src/kafka/message-splitter.ts";
 import {
   type Api,
@@ -13,7 +12,7 @@ export class KafkaCaller {
   isClosed = false;
   readonly #send: (bytes: Uint8Array) => void;
   readonly #input = new MessageSplitter();
-  readonly #waiting: Deferred<Buffer>[] = [];
+  readonly #waiting: PromiseWithResolvers<Buffer>[] = [];
   #calls = 0;
 
   constructor(send: (bytes: Uint8Array) => void) {
@@ -36,7 +35,7 @@ export class KafkaCaller {
 
   /** Sends any bytes, and resolves with the next message. */
   exchange(bytes: Uint8Array): Promise<Buffer> {
-    const answer = deferred<Buffer>();
+    const answer = Promise.withResolvers<Buffer>();
     this.#waiting.push(answer);
     if (this.isClosed) this.closed();
     else this.#send(bytes);

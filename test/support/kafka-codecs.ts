@@ -3,23 +3,19 @@ import { snappyCompress } from "hysnappy";
 import type { Codec } from "../../src/kafka/records/batches.ts";
 import { xxhash32 } from "../../src/kafka/records/xxhash32.ts";
 
-const { zstdCompressSync } = zlib as { zstdCompressSync?: (bytes: Uint8Array) => Buffer };
-
 export interface Compressor {
   readonly name: string;
   readonly codec: Codec;
   compress(this: void, bytes: Uint8Array): Uint8Array;
 }
 
-/** Each form in which clients compress, as far as this version of Node.js can. */
+/** Each form in which clients compress. */
 export const COMPRESSORS: readonly Compressor[] = [
   { name: "gzip", codec: "gzip", compress: (bytes) => zlib.gzipSync(bytes) },
   { name: "raw snappy", codec: "snappy", compress: (bytes) => rawSnappy(bytes) },
   { name: "Java's snappy", codec: "snappy", compress: (bytes) => javaSnappy(bytes) },
   { name: "lz4", codec: "lz4", compress: (bytes) => lz4Frame(bytes) },
-  ...(zstdCompressSync === undefined
-    ? []
-    : [{ name: "zstd", codec: "zstd" as const, compress: zstdCompressSync }]),
+  { name: "zstd", codec: "zstd", compress: (bytes) => zlib.zstdCompressSync(bytes) },
 ];
 
 function rawSnappy(bytes: Uint8Array): Uint8Array {

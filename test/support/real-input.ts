@@ -20,7 +20,7 @@ export function writeNumberedLines(path: string, bytes: number, joined = 1): num
     .flatMap((_, at, all) => (at % joined === 0 ? all.slice(at, at + joined).join(" ") : []));
   const file = openSync(path, "w");
   let count = 0;
-  for (let written = 0; written < bytes; ) {
+  for (let written = 0; written < bytes;) {
     const text = lines.map((line) => `${count++} ${line}\n`).join("");
     written += writeSync(file, text);
   }

@@ -118,7 +118,7 @@ class CountedNode {
   async #settle(): Promise<Cost> {
     const sum = { calls: 0, bytesRead: 0, bytesWritten: 0, bytesSent: this.#snapshotBytes };
     this.#snapshotBytes = 0;
-    for (let before = -1; sum.calls > before; ) {
+    for (let before = -1; sum.calls > before;) {
       before = sum.calls;
       await this.#cluster.simulation.runFor(100);
       const [disks, shared] = [this.#disks.take(), this.#shared.take()];

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
 import { onLine } from "../../src/cli/lines.ts";
 
-// Since Node 24, watch mode makes each thread report its imports to the thread that has started it.
+// Watch mode makes each thread report its imports to the thread that has started it.
 it("runs a user's tests under `node --test --watch`, as in a terminal", async () => {
   const suite = "test/testing/support/watched-suite.mjs";
   const runner = spawn(process.execPath, ["--test", "--watch", "--test-reporter=tap", suite], {

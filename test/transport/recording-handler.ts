@@ -1,5 +1,4 @@
 import { LogError } from "../../src/common/errors.ts";
-import { deferred } from "../../src/common/promises.ts";
 import type {
   FetchAnswer,
   FetchRequest,
@@ -141,6 +140,6 @@ export class RecordingHandler implements PeerHandler {
 }
 
 function wait(): { promise: Promise<void>; resolve: () => void } {
-  const waiting = deferred<void>();
+  const waiting = Promise.withResolvers<void>();
   return { promise: waiting.promise, resolve: () => waiting.resolve() };
 }

@@ -1,7 +1,6 @@
 import { createHash } from "node:crypto";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { LogError } from "../../src/common/errors.ts";
-import { deferred } from "../../src/common/promises.ts";
 import type {
   SnapshotOffer,
   SnapshotSink,
@@ -95,6 +94,6 @@ export class MemoryStaging {
 
 /** A gate that a test opens. */
 export function gate(): { readonly passed: Promise<void>; open(): void } {
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   return { passed: promise, open: () => resolve() };
 }

@@ -110,13 +110,13 @@ describe("the records of the page", () => {
     await cluster.until("the log is compacted", () => log.status().segments.length === 1);
 
     const [forwards, backwards]: [number[], number[]] = [[], []];
-    for (let from = 0; from < 122; ) {
+    for (let from = 0; from < 122;) {
       const page = await ask({ from });
       forwards.push(...offsetsOf(page));
       from = page.nextOffset;
     }
 
-    for (let before = 122; before > 0; ) {
+    for (let before = 122; before > 0;) {
       const page = await ask({ before });
       backwards.unshift(...offsetsOf(page));
       before = page.from;

@@ -263,7 +263,6 @@ export const START = {
   },
   sqlite: {
     system: "none",
-    needs: "SQLite",
     prepare: async (trial) => {
       const { database, insert } = openSqlite(trial.task.folder);
       database.exec("BEGIN");

@@ -1,5 +1,4 @@
 import { spawnSync } from "node:child_process";
-import { isBuiltin } from "node:module";
 import { type Figure, judge, medianRound, numberText } from "../figure.ts";
 import { installedSystem, type Subject } from "../peers/subjects.ts";
 import { JOBS } from "./loads.ts";
@@ -33,9 +32,6 @@ type Pair = readonly [ours: Cost, baseline: Cost];
 function requirementsOf({ system, needs }: Load): Subject | undefined {
   if (needs === "kcat" && spawnSync("kcat", ["-V"]).status !== 0) {
     throw new Error("kcat is not installed: get your system's package kcat");
-  }
-  if (needs === "SQLite" && !isBuiltin("node:sqlite")) {
-    throw new Error("SQLite is missing: use Node.js 22.13 or later");
   }
   return system === undefined || system === "none" ? undefined : installedSystem(system);
 }

@@ -93,7 +93,7 @@ export const grpcAppend: Program = async (task) => {
 export const grpcRead: Program = async (task) => {
   const call = await grpcCalls(task);
   return async () => {
-    for (let fromOffset = 0; fromOffset < task.size; ) {
+    for (let fromOffset = 0; fromOffset < task.size;) {
       const { records } = await call("Read", { fromOffset });
       print(records.map(({ value }) => value.toString()));
       fromOffset += records.length;

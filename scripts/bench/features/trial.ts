@@ -24,7 +24,7 @@ export interface Load {
   readonly nodes?: 3;
   readonly settings?: (folder: string) => ProcessClusterOptions["settings"];
   /** What must be installed, apart from the system. */
-  readonly needs?: "kcat" | "SQLite";
+  readonly needs?: "kcat";
   readonly headers?: InputShape["headers"];
   /** The number of records, if the size counts calls. */
   readonly records?: number;

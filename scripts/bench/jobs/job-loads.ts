@@ -1,4 +1,3 @@
-import { deferred } from "#dist/common/promises.js";
 import type { Timed } from "../slices/timing.ts";
 import { type Handler, type JobLog, type WorkerOptions } from "./job-log.ts";
 
@@ -17,7 +16,7 @@ async function workOff(
 ): Promise<void> {
   const runs = new Uint8Array(to - from);
   let left = runs.length * attempts;
-  const begun = deferred<void>();
+  const begun = Promise.withResolvers<void>();
   const stop = await log.work((offset) => {
     const attempt = (runs[offset - from] ?? 0) + 1;
     runs[offset - from] = attempt;
@@ -54,11 +53,11 @@ export function retryEachJob(
  * runs.
  */
 export async function startJobDelivery(log: JobLog): Promise<Timed> {
-  let run = deferred<{ readonly offset: number; readonly atMs: number }>();
+  let run = Promise.withResolvers<{ readonly offset: number; readonly atMs: number }>();
   let next = 0;
   await log.work((offset) => run.resolve({ offset, atMs: performance.now() }), MANY_PLACES);
   return async () => {
-    run = deferred();
+    run = Promise.withResolvers();
     const startMs = performance.now();
     const [{ offset, atMs }] = await Promise.all([run.promise, log.append(["job"])]);
     if (offset !== next) throw new Error(`job ${offset} ran instead of job ${next}`);

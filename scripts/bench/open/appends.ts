@@ -39,7 +39,7 @@ async function run(
   const times: number[] = [];
   const startMs = performance.now();
   const repeat = async (): Promise<void> => {
-    for (let beforeMs = startMs; beforeMs < startMs + ms; ) {
+    for (let beforeMs = startMs; beforeMs < startMs + ms;) {
       await write();
       const nowMs = performance.now();
       times.push(nowMs - beforeMs);

@@ -23,15 +23,7 @@ export async function measureOpen(options: BenchOptions): Promise<readonly Figur
   ];
 }
 
-function requireSqlite(name: string): void {
-  if (process.getBuiltinModule("node:sqlite") === undefined) {
-    throw new Error(`${name}: Node ${process.version} has no SQLite; use 22.13 or later`);
-  }
-}
-
 async function besideSqlite({ directory, disk, slices }: BenchOptions): Promise<Figure[]> {
-  requireSqlite("open-appends");
-
   const turns = await withRunFolder(DISKS[0] ?? directory, (folder) =>
     runScript<Turn[]>("open/appends", [folder, String(slices)], []),
   );
@@ -94,8 +86,6 @@ async function besideStartOfNode({ directory, slices }: BenchOptions): Promise<F
 type ShortRuns = Record<"closed" | "sqlite" | "old" | "left" | "sqliteLeft", Costs>;
 
 async function shortRuns({ directory, slices }: BenchOptions): Promise<Figure[]> {
-  requireSqlite("open-run");
-
   const turns = await withRunFolder(directory, (young) =>
     withRunFolder(directory, (old) => turnsOfShortRuns(young, old, slices)),
   );

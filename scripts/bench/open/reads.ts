@@ -46,7 +46,7 @@ function byTail(log: Log): ReadValue {
 /** Repeats `read` for `ms` milliseconds, and returns its median time. */
 async function medianMs(read: () => Promise<void>, ms: number): Promise<number> {
   const times: number[] = [];
-  for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + ms; performance.now() < endMs;) {
     const startMs = performance.now();
     await read();
     times.push(performance.now() - startMs);

@@ -105,11 +105,11 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
       },
       {
         file: "runtime/replica/appends/proposals.ts",
-        find: "    const done = deferred<AppendAck>();\n",
+        find: "    const done = Promise.withResolvers<AppendAck>();\n",
         replace: `    for (const entry of entries)
       if (entry !== "noop" && entry.control === "trim")
         this.#context.state.decided(entry.logStartOffset);
-    const done = deferred<AppendAck>();
+    const done = Promise.withResolvers<AppendAck>();
 `,
       },
     ],

@@ -4,7 +4,6 @@ import { mkdirSync, rmSync } from "node:fs";
 import type { Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { deferred } from "../../common/promises.ts";
 import { systemClock, systemRandom, systemScheduler } from "../../common/system-ports.ts";
 import { parsePath } from "../../common/text/quantity.ts";
 import { defineCommand } from "../command.ts";
@@ -89,7 +88,7 @@ export const maelstrom = defineCommand({
 
 /** Passes stdin to `take`. Resolves to the exit code when the input ends or a signal arrives. */
 function inputEnds(take: (chunk: Buffer) => void): Promise<number> {
-  const ended = deferred<number>();
+  const ended = Promise.withResolvers<number>();
   process.stdin.on("data", take);
   process.stdin.on("end", () => ended.resolve(EXIT.ok));
   process.stdin.on("error", () => ended.resolve(EXIT.ok));

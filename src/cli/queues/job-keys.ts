@@ -16,7 +16,6 @@ export async function readKeys(
 ): Promise<ReadonlyMap<number, Uint8Array>> {
   const keys = new Map<number, Uint8Array>();
   const read = async ({ offset }: OpenJob): Promise<void> => {
-    // Node 20 warns of a leak if more than ten reads share a signal.
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     const range = { from: { offset }, to: offset + 1 };
     for await (const { key } of source.tail({ ...range, consistency: "local", signal })) {

@@ -18,7 +18,7 @@ export async function withAllJobs(
   const options = { filter, maxJobs: MAX_DETAILED_JOBS };
   const { moreJobsFrom, ...queue } = await admin.describeQueue(name, options);
   const pages = [queue.jobs];
-  for (let from = moreJobsFrom; from !== undefined && from < queue.nextOffset; ) {
+  for (let from = moreJobsFrom; from !== undefined && from < queue.nextOffset;) {
     const page = await admin.describeQueue(name, { ...options, from });
     pages.push(page.jobs);
     from = page.moreJobsFrom;

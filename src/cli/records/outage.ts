@@ -1,4 +1,3 @@
-import { deferred } from "../../common/promises.ts";
 import { sleep } from "../../common/scope.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
 import { type FailureCode, reportOf } from "../failure.ts";
@@ -55,7 +54,7 @@ export async function startWhenUp(
   { notice, signal, whenInputIsEmpty }: StartOptions,
 ): Promise<void> {
   let state: "starting" | "begun" | "left" = "starting";
-  const left = deferred<void>();
+  const left = Promise.withResolvers<void>();
 
   const leave = (settle: () => void): void => {
     if (state !== "starting") return;

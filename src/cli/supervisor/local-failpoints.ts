@@ -12,7 +12,6 @@ import {
   type Moment,
   placeText,
 } from "../../common/moments.ts";
-import { deferred } from "../../common/promises.ts";
 import { systemScheduler } from "../../common/system-ports.ts";
 import { formatDuration } from "../../common/text/quantity.ts";
 import { EXIT, Failure } from "../failure.ts";
@@ -65,7 +64,7 @@ export class LocalFailpoints {
    */
   async arm<T>(rule: FailpointRule, fire: (moment: Moment) => Promise<T>, wait?: Wait): Promise<T> {
     const counter = new FailpointCounter(rule);
-    const result = deferred<T>();
+    const result = Promise.withResolvers<T>();
     let hasFired = false;
     this.#journal.arm(counter, (moment) => {
       hasFired = true;

@@ -1,7 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { exactName } from "../../common/partition-name.ts";
-import { deferred } from "../../common/promises.ts";
 import { identify } from "../../storage/system/process-identity.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { EXIT, reportOf } from "../failure.ts";
@@ -63,7 +62,7 @@ export class Supervisor {
   readonly #token = randomBytes(16).toString("hex");
   readonly #identity = identify(process.pid);
   readonly #startedAtMs = Date.now();
-  readonly #stopped = deferred<number>();
+  readonly #stopped = Promise.withResolvers<number>();
   #control: ControlServer | undefined;
   readonly #pageSource: LiveLogs;
   #page: ViewServer | undefined;

@@ -1,6 +1,5 @@
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../../common/limits.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope, within } from "../../common/scope.ts";
 import type { GroupOpened } from "../../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "../producer/append-stream.ts";
@@ -157,8 +156,8 @@ export class GroupMember {
   }
 }
 
-function newActivation(): Deferred<MemberStream> {
-  const activation = deferred<MemberStream>();
+function newActivation(): PromiseWithResolvers<MemberStream> {
+  const activation = Promise.withResolvers<MemberStream>();
   activation.promise.catch(() => undefined);
   return activation;
 }

@@ -1,6 +1,5 @@
 import { copyError, LogError } from "../../common/errors.ts";
 import type { Cancel } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope } from "../../common/scope.ts";
 import type { Channel, ClientListener, ClientStream } from "../../wire/call-network.ts";
 import type {
@@ -32,7 +31,7 @@ export class MemberStream {
   readonly #context: ClientContext;
   readonly #channel: Channel;
   readonly #call: ClientStream<JoinGroupRequest>;
-  readonly #ended: Deferred<LogError> = deferred();
+  readonly #ended: PromiseWithResolvers<LogError> = Promise.withResolvers();
   readonly #activated: (opened: GroupOpened) => void;
   #opened: GroupOpened | undefined;
   /** The scope that ends when the stream ends. */
@@ -42,7 +41,7 @@ export class MemberStream {
   /** True if an append has succeeded since the last heartbeat. */
   #isBusy = false;
   #results: ResultStream | undefined;
-  #commit: (Deferred<void> & { readonly next: number }) | undefined;
+  #commit: (PromiseWithResolvers<void> & { readonly next: number }) | undefined;
   #cancelSign: Cancel | undefined;
 
   constructor(
@@ -82,7 +81,7 @@ export class MemberStream {
    */
   async commit(next: number, mayGoBack: boolean): Promise<void> {
     this.#life.signal.throwIfAborted();
-    this.#commit = { ...deferred<void>(), next };
+    this.#commit = { ...Promise.withResolvers<void>(), next };
     this.#call.write({ join: null, commit: next, mayGoBack });
     await this.#commit.promise;
   }

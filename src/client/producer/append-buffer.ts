@@ -1,6 +1,5 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_BATCH_BYTES, MAX_BATCH_RECORDS } from "../../common/limits.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import { shownOption } from "../shown-values.ts";
 import type { AppendExpectation } from "./conditions.ts";
@@ -171,7 +170,7 @@ export function markWritten(batch: SentBatch, maybe: boolean): void {
   }
 }
 
-interface Waiter extends Deferred<void> {
+interface Waiter extends PromiseWithResolvers<void> {
   readonly condition: () => boolean;
 }
 
@@ -501,7 +500,7 @@ export class AppendBuffer {
 
   /** Resolves when `condition` holds; it is checked whenever appends are settled. */
   async when(condition: () => boolean, signal: AbortSignal): Promise<void> {
-    const waiter: Waiter = { ...deferred<void>(), condition };
+    const waiter: Waiter = { ...Promise.withResolvers<void>(), condition };
     signal.addEventListener("abort", () => waiter.reject(signal.reason));
     this.#waiters.add(waiter);
     this.#wakeWaiters();

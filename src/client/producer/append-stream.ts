@@ -1,6 +1,5 @@
 import { LogError } from "../../common/errors.ts";
 import type { Cancel, Clock } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope } from "../../common/scope.ts";
 import {
   type Channel,
@@ -163,8 +162,8 @@ export class AppendStream {
   /** The share of this stream in `#unanswered`. */
   #counted = 0;
   readonly #call: ClientStream<AppendStreamRequest>;
-  readonly #opened: Deferred<ProducerOpened> = deferred();
-  readonly #ended: Deferred<LogError> = deferred();
+  readonly #opened: PromiseWithResolvers<ProducerOpened> = Promise.withResolvers();
+  readonly #ended: PromiseWithResolvers<LogError> = Promise.withResolvers();
   #isOpen = false;
   #over = false;
   #writable = true;

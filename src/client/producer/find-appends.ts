@@ -22,7 +22,7 @@ export async function* committedAppends(
   signal: AbortSignal,
 ): AsyncGenerator<FoundAppend, void, void> {
   const { producerId, from, barrier } = search;
-  for (let fromOffset = from; fromOffset < barrier; ) {
+  for (let fromOffset = from; fromOffset < barrier;) {
     const found = await channel.unary("FindAppends", { producerId, fromOffset }, signal);
     if (found.compactedTo > from) throw compacted(from, found.compactedTo);
     yield* found.appends;

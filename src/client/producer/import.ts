@@ -221,7 +221,7 @@ class Import {
     const cutter =
       mayCut && batch.length > 1 && producer instanceof LogProducer ? producer : undefined;
 
-    for (let at = 0; at < batch.length; ) {
+    for (let at = 0; at < batch.length;) {
       await this.#nextTurn();
       if (cutter !== undefined && this.#pending.length === 0) await this.#learnSegmentRoom(cutter);
       if (signal.aborted) throw signal.reason;

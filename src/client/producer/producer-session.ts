@@ -1,6 +1,5 @@
 import { noAnswerWithin } from "../../common/connection-failures.ts";
 import { copyError, LogError } from "../../common/errors.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { afterCongestion, type Random, randomInteger } from "../../common/ports.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
 import type { Channel } from "../../wire/call-network.ts";
@@ -82,9 +81,9 @@ export class ProducerSession {
   #epoch = 0;
   #running = false;
   /** Resolves with the next sequence when the name is opened for the first time. */
-  #beginning: Deferred<number> | undefined;
+  #beginning: PromiseWithResolvers<number> | undefined;
   /** Set while a caller waits for a stream, although there is nothing to append yet. */
-  #connecting: Deferred<void> | undefined;
+  #connecting: PromiseWithResolvers<void> | undefined;
   #ended: LogError | undefined;
   /**
    * The barrier of the stream on which the unacknowledged batches were sent. No node has them below
@@ -143,7 +142,7 @@ export class ProducerSession {
 
   /** Opens the name if that is not done yet. Resolves with the sequence after the last record. */
   begin(): Promise<number> {
-    this.#beginning ??= deferred<number>();
+    this.#beginning ??= Promise.withResolvers<number>();
     this.#beginning.promise.catch(() => undefined);
     this.wake();
     return this.#beginning.promise;
@@ -152,7 +151,7 @@ export class ProducerSession {
   /** Opens a stream, and waits for it until `signal` aborts. An append would report any failure. */
   async connect(signal: AbortSignal): Promise<void> {
     if (this.#sender.stream !== undefined || this.#ended !== undefined) return;
-    this.#connecting = deferred<void>();
+    this.#connecting = Promise.withResolvers<void>();
     this.wake();
     await within(signal, this.#connecting.promise).catch(() => undefined);
     this.#connecting = undefined;
@@ -349,7 +348,7 @@ export class ProducerSession {
     this.firstOpening ??= opened;
     this.#producerId = opened.producerId;
     this.#epoch = opened.producerEpoch;
-    this.#beginning ??= deferred<number>();
+    this.#beginning ??= Promise.withResolvers<number>();
     this.#beginning.resolve(opened.nextSequence);
   }
 

@@ -91,7 +91,7 @@ export class SkippedRecords {
     const isReached = ({ producer }: LogRecord): boolean =>
       producer?.id === producerId && producer.sequence <= (this.#last?.sequence ?? 0);
 
-    for (let before = lastBatchOffset; ; ) {
+    for (let before = lastBatchOffset; ;) {
       const page = await this.#before(before, PAGE_RECORDS);
       const oldest = page.at(-1);
       if (oldest === undefined || page.some(isReached)) {

@@ -1,7 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { MIN_LEASE_MS } from "../../common/limits.ts";
 import type { Cancel } from "../../common/ports.ts";
-import { deferred } from "../../common/promises.ts";
 import type { Channel, ClientListener, ClientStream } from "../../wire/call-network.ts";
 import type {
   JobOutcome,
@@ -30,7 +29,7 @@ export class WorkStream {
   isJoined = false;
   readonly #context: ClientContext;
   readonly #call: ClientStream<WorkRequest>;
-  readonly #ended = deferred<LogError>();
+  readonly #ended = Promise.withResolvers<LogError>();
   #isOver = false;
   readonly #unsent: JobOutcome[] = [];
   #cancelHeartbeat: Cancel | undefined;

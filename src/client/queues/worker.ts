@@ -1,7 +1,6 @@
 import { copyError, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { type Cancel, randomInteger } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope } from "../../common/scope.ts";
 import type {
   JobId,
@@ -50,7 +49,7 @@ export class Worker<V> {
   readonly #held = new Map<number, HeldJob>();
   /** The jobs that have arrived and not started. */
   readonly #arrived: HeldJob[] = [];
-  #arrival: Deferred<void> | undefined;
+  #arrival: PromiseWithResolvers<void> | undefined;
   /** The held jobs whose handlers have not ended. A dead job has no handler. */
   readonly #running = new Set<HeldJob>();
   /** Ends when the worker ends, with the reason. */
@@ -290,7 +289,7 @@ export class Worker<V> {
    */
   async #startJobs(): Promise<void> {
     while (!this.#life.signal.aborted) {
-      if (this.#arrived.length === 0) await (this.#arrival = deferred()).promise;
+      if (this.#arrived.length === 0) await (this.#arrival = Promise.withResolvers()).promise;
       const slice = new TimeSlice(this.#context);
       for (const job of this.#arrived.splice(0)) {
         if (slice.isOver) await slice.next();

@@ -1,5 +1,4 @@
 import type { Scheduler } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import type { TailResponse } from "../../wire/messages/log-messages.ts";
 
 /** The memory that a message uses besides its records. */
@@ -31,12 +30,12 @@ export async function* messageBatches(
   let next = fromOffset;
   let bytes = 0;
   let empty = 0;
-  let news: Deferred<void> | undefined;
-  let room: Deferred<void> | undefined;
+  let news: PromiseWithResolvers<void> | undefined;
+  let room: PromiseWithResolvers<void> | undefined;
   const state = { isOver: false };
 
   /** Reads one stream. If it gives the stream up, it returns what ends the rest. */
-  const read = async (): Promise<Deferred<void> | undefined> => {
+  const read = async (): Promise<PromiseWithResolvers<void> | undefined> => {
     empty = 0;
     for await (const message of open(next)) {
       const { frames, highWatermark, nextOffset } = message;
@@ -46,9 +45,9 @@ export async function* messageBatches(
       empty = frames.length === 0 && nextOffset >= highWatermark ? empty + 1 : 0;
       news?.resolve();
 
-      if (bytes >= maxBytes && !state.isOver) await (room = deferred()).promise;
+      if (bytes >= maxBytes && !state.isOver) await (room = Promise.withResolvers()).promise;
       if (state.isOver) break;
-      if (empty >= MAX_EMPTY_MESSAGES) return (room = deferred());
+      if (empty >= MAX_EMPTY_MESSAGES) return (room = Promise.withResolvers());
     }
     return undefined;
   };
@@ -72,7 +71,7 @@ export async function* messageBatches(
 
   try {
     while (arrived.length > 0 || !state.isOver) {
-      if (arrived.length === 0) await (news = deferred()).promise;
+      if (arrived.length === 0) await (news = Promise.withResolvers()).promise;
       bytes = 0;
       empty = 0;
       room?.resolve();

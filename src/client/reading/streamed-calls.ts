@@ -1,6 +1,5 @@
 import { LogError } from "../../common/errors.ts";
 import type { Cancel } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { Scope } from "../../common/scope.ts";
 import type { ClientStream, RequestOf, ResponseOf } from "../../wire/call-network.ts";
 import {
@@ -114,7 +113,7 @@ class CallStream<N extends Name> {
   readonly #scope: Scope;
   /** Undefined until the node has been reached. */
   #call: ClientStream<RequestOf<N>> | undefined;
-  #waiting: Deferred<ResponseOf<N> | undefined> | undefined;
+  #waiting: PromiseWithResolvers<ResponseOf<N> | undefined> | undefined;
   /** True if a request was sent or answered in the current period. */
   #isActive = true;
   #isAwaited = false;
@@ -151,7 +150,7 @@ class CallStream<N extends Name> {
    * abort says nothing about the node, so the stream goes on waiting, and its period decides.
    */
   async ask(request: RequestOf<N>, signal?: AbortSignal): Promise<ResponseOf<N> | undefined> {
-    const waiting = (this.#waiting = deferred<ResponseOf<N> | undefined>());
+    const waiting = (this.#waiting = Promise.withResolvers<ResponseOf<N> | undefined>());
     const giveUp = (): void => waiting.resolve(undefined);
     signal?.addEventListener("abort", giveUp);
     this.#isActive = true;

@@ -1,5 +1,4 @@
 import { type Cancel, type Random, randomHex } from "../../common/ports.ts";
-import { deferred } from "../../common/promises.ts";
 import type {
   KafkaGroupsApi,
   KafkaMember,
@@ -158,7 +157,7 @@ export class RunningCoordinator implements KafkaMemberships {
    */
   async ask(request: GroupRequest, signal: AbortSignal): Promise<Answer> {
     if (signal.aborted) throw notCoordinator();
-    const { promise, resolve } = deferred<Answer | undefined>();
+    const { promise, resolve } = Promise.withResolvers<Answer | undefined>();
     const ticket = this.#send(request, resolve);
     const abandon = (): void => {
       if (!this.#waiting.delete(ticket)) return;

@@ -226,7 +226,7 @@ function producerOf(bytes: Buffer): KafkaProducer | undefined {
 /** Decodes the uncompressed batches of a fetch, as a client does. */
 export function readBatches(bytes: Uint8Array): KafkaBatch[] {
   const batches: KafkaBatch[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const sealed = openBatch(bytes.subarray(at));
     const { baseOffset, nextOffset, timestamp, producer, baseTime, body, recordCount } = sealed;
     const records = recordCount === 0 ? [] : readRecords(body, recordCount, baseTime);

@@ -2,7 +2,6 @@
 import zlib from "node:zlib";
 import { Semaphore } from "../../common/semaphore.ts";
 import { systemClock, systemScheduler } from "../../common/system-ports.ts";
-import { KafkaError } from "../errors.ts";
 import { TimeSlicer } from "../time-slicer.ts";
 import type { Codec } from "./batches.ts";
 import { type Decoding, tooLarge, undecodable } from "./bounded-output.ts";
@@ -11,12 +10,9 @@ import { decodeSnappy } from "./snappy.ts";
 
 type ZlibCall = (
   bytes: Uint8Array,
-  options: zlib.ZlibOptions,
+  options: Pick<zlib.ZlibOptions, "chunkSize" | "maxOutputLength">,
   done: (error: NodeJS.ErrnoException | null, output: Uint8Array) => void,
 ) => void;
-
-/** Node.js has zstd since version 22.15. */
-const { zstdDecompress } = zlib as { zstdDecompress?: ZlibCall };
 
 /** zlib shares four threads with the files of the log, so it gets one of them. */
 const zlibThread = new Semaphore(1);
@@ -33,12 +29,8 @@ const ZLIB_CHUNK_BYTES = 64 << 10;
 export function decompress(codec: Codec, bytes: Uint8Array, maxBytes: number): Promise<Uint8Array> {
   if (codec === "snappy") return decoders.run(() => inTurns(decodeSnappy(bytes, maxBytes)));
   if (codec === "lz4") return decoders.run(() => inTurns(decodeLz4(bytes, maxBytes)));
-  const call = codec === "gzip" ? zlib.gunzip : zstdDecompress;
-  if (call !== undefined) return zlibThread.run(() => withZlib(codec, call, bytes, maxBytes));
-  const message =
-    "this version of Node.js has no zstd; " +
-    "use lz4, snappy or gzip, or run the node on Node.js 22.15 or later";
-  return Promise.reject(new KafkaError("UNSUPPORTED_COMPRESSION_TYPE", message));
+  const call = codec === "gzip" ? zlib.gunzip : zlib.zstdDecompress;
+  return zlibThread.run(() => withZlib(codec, call, bytes, maxBytes));
 }
 
 async function inTurns(decoding: Decoding): Promise<Uint8Array> {

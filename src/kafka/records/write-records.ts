@@ -183,7 +183,7 @@ export class RecordsWriter {
 
   #forHeaders(from: number, end: number, visit: (header: Pair) => void): void {
     const reader = this.#reader;
-    for (reader.at = from; reader.at < end; ) {
+    for (reader.at = from; reader.at < end;) {
       const tag = reader.tag();
       if (tag !== THIRD_FIELD) {
         reader.skip(tag);

@@ -124,7 +124,7 @@ export class FileSender {
       mayHaveIt &&= position === stored.bytes;
 
       await withFile(fileSystem, path, "read", async (file) => {
-        for (let attempts = 1; position < stored.bytes; ) {
+        for (let attempts = 1; position < stored.bytes;) {
           const length = Math.min(PIECE_BYTES, stored.bytes - position);
           const next = await write(position, await readAt(file, position, length));
           if (next <= position && ++attempts > MAX_ATTEMPTS) throw damaged(path, node);

@@ -34,7 +34,7 @@ export async function lostStateWarnings(
 
 async function* intactEntries({ log }: OpenedLog): AsyncIterable<Frame> {
   const last = log.tail.last.index;
-  for (let index = log.start.last.index + 1; index <= last; ) {
+  for (let index = log.start.last.index + 1; index <= last;) {
     const from = LogIndex(index);
     const read = async (maxBytes: number) => log.read(from, maxBytes, last);
     const run =

@@ -148,7 +148,7 @@ async function describe(
   { data, log }: OpenedLog,
 ): Promise<SurvivingLog> {
   // Opening a log does not read its sealed segments, so scrub them to find all corruption.
-  for (let isRead = false; !isRead; ) isRead = (await log.scrub(SCRUB_BYTES)).roundEnded;
+  for (let isRead = false; !isRead;) isRead = (await log.scrub(SCRUB_BYTES)).roundEnded;
 
   const { last, nextOffset } = log.tail;
   const { committed, state } = await stateAtEnd({ data, log });

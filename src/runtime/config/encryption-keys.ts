@@ -73,7 +73,7 @@ async function outputOf(command: string): Promise<string> {
     }
 
     const how = killed === true ? "did not end within 30 seconds" : `failed with exit code ${code}`;
-    const said = withoutSecrets(stderr.trim().split("\n", 1)[0] ?? "");
+    const said = withoutSecrets(String(stderr).trim().split("\n", 1)[0] ?? "");
     throw invalid(`encryption.key.command ${how}${said === "" ? "" : `: ${said}`}`);
   }
 }

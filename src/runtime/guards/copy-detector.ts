@@ -1,6 +1,5 @@
 import { FatalError } from "../../common/errors.ts";
 import type { Member } from "../../common/membership.ts";
-import { deferred } from "../../common/promises.ts";
 import type { Configuration } from "../../raft/index.ts";
 import type { Handshake } from "../../transport/peer-transport.ts";
 import type { LogContext, NodeOptions, NodePorts } from "../context.ts";
@@ -25,7 +24,7 @@ type DetectorContext = LogContext & Pick<NodePorts, "transport">;
 export class CopyDetector {
   readonly #context: DetectorContext;
   readonly #validation: PeerValidation;
-  readonly #mayStart = deferred<void>();
+  readonly #mayStart = Promise.withResolvers<void>();
   readonly #earlyCalls: Handshake[] = [];
   /** The newest configuration that the log had at the start. */
   #recovered: Configuration | undefined;

@@ -3,7 +3,6 @@ import type { NodeId } from "../../common/brand.ts";
 import { CLUSTER_VERSION, FIRST_CLUSTER_VERSION } from "../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../common/errors.ts";
 import { type Random, randomHex } from "../../common/ports.ts";
-import { deferred } from "../../common/promises.ts";
 import type { PairedRecord } from "../../storage/disk/paired-record.ts";
 import { initialChain } from "../../storage/disk/identity.ts";
 import type { ClusterIdentity, DiskIdentity, Voter } from "../../storage/types.ts";
@@ -90,7 +89,7 @@ export class ClusterBootstrap {
    */
   async introduce({ clusterId }: ClusterIdentity): Promise<void> {
     const { members, options } = this.#context;
-    for (let isKnown = options.join === undefined; !isKnown && !this.#stopped; ) {
+    for (let isKnown = options.join === undefined; !isKnown && !this.#stopped;) {
       for (const contact of await this.#contact(options.join ?? [])) {
         if (!("reply" in contact)) continue;
         const { identity, isMember, members: named = [] } = contact.reply;
@@ -131,7 +130,7 @@ export class ClusterBootstrap {
   }
 
   #pause(delayMs: number): Promise<void> {
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = this.#context.scheduler.after(delayMs, () => resolve());
     this.#endPause = () => {
       cancel();

@@ -1,7 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { partitionOf } from "../../common/partition-name.ts";
-import { deferred } from "../../common/promises.ts";
 import { areSameSettings, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { ProposalQueue } from "./appends/proposals.ts";
 import { ownEntry } from "./appends/proposed-entries.ts";
@@ -59,7 +58,7 @@ export class Settings implements SettingsApi {
     const problem = settingsProblem(settings);
     if (problem !== undefined) return Promise.reject(new LogError("INVALID_ARGUMENT", problem));
 
-    const changed = deferred<LogSettings>();
+    const changed = Promise.withResolvers<LogSettings>();
     const entry = ownEntry({ control: "settings", settings }, (result) => {
       if (this.#changing === settings) this.#changing = undefined;
       if (result instanceof LogError) changed.reject(result);

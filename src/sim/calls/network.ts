@@ -1,7 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Random } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import type {
   CallNetwork,
   Channel,
@@ -253,7 +252,7 @@ class SimChannel implements Channel {
 
     const messages: object[] = [];
     let end: { readonly error: LogError | undefined } | undefined;
-    let news: Deferred<void> | undefined;
+    let news: PromiseWithResolvers<void> | undefined;
     const listener: ClientListener<object> = {
       message(response) {
         messages.push(response);
@@ -276,7 +275,7 @@ class SimChannel implements Channel {
     try {
       while (!signal.aborted && (messages.length > 0 || end === undefined)) {
         if (messages.length > 0) yield messages.shift() as ResponseOf<Name>;
-        else await (news = deferred()).promise;
+        else await (news = Promise.withResolvers()).promise;
       }
       if (signal.aborted) throw LogError.from(signal.reason);
       if (end?.error !== undefined) throw end.error;

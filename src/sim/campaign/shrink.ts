@@ -59,7 +59,7 @@ async function leaveOutPast(best: Best, attempt: Attempt): Promise<void> {
 }
 
 async function endSooner(best: Best, attempt: Attempt): Promise<void> {
-  for (let shorter = true; shorter; ) {
+  for (let shorter = true; shorter;) {
     const { faultsMs } = best().options;
     shorter = false;
     if (faultsMs <= SHORTEST_MS) return;

@@ -1,5 +1,4 @@
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { deferred } from "../../common/promises.ts";
 import { directoryOf } from "../../storage/disk/layout.ts";
 import type { RemoteStore } from "../../storage/remote/remote-store.ts";
 import type { BoundarySide, OperationRecord } from "../disk/index.ts";
@@ -45,7 +44,7 @@ export class SimRemoteStore {
   readonly #random: Random;
   readonly #stops = new Map<Process, Stop>();
   /** Resolves when all faults end. Slow and hanging calls wait for it. */
-  #cleared = deferred<void>();
+  #cleared = Promise.withResolvers<void>();
   #calls = 0;
 
   constructor(time: VirtualTime, random: Random) {
@@ -111,7 +110,7 @@ export class SimRemoteStore {
     this.faultRate = 0;
     this.#stops.clear();
     this.#cleared.resolve();
-    this.#cleared = deferred();
+    this.#cleared = Promise.withResolvers();
   }
 
   #draw(): StoreFault | undefined {

@@ -1,5 +1,4 @@
 import { type Random, randomInteger } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { ioError } from "../../storage/disk/file-system.ts";
 
 /** The shortest and longest duration of each kind of operation, in milliseconds. */
@@ -91,7 +90,7 @@ function never<T>(): Promise<T> {
 interface Stop {
   readonly matches: (record: OperationRecord) => boolean;
   readonly side: BoundarySide;
-  readonly reached: Deferred<OperationRecord>;
+  readonly reached: PromiseWithResolvers<OperationRecord>;
 }
 
 /** An operation record that computes its label on demand, because most labels are never needed. */
@@ -151,7 +150,7 @@ export class Operations {
     matches: (record: OperationRecord) => boolean,
     side: BoundarySide,
   ): Promise<OperationRecord> {
-    this.#stop = { matches, side, reached: deferred() };
+    this.#stop = { matches, side, reached: Promise.withResolvers() };
     return this.#stop.reached.promise;
   }
 
@@ -163,7 +162,7 @@ export class Operations {
 
   /** Delays all operations that change the disk, until the returned function is called. */
   hold(): () => void {
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     this.#holds.add(promise);
     return () => {
       this.#holds.delete(promise);

@@ -127,7 +127,7 @@ function applyTorn(
 ): void {
   const end = position + bytes.length;
   const garbage = seededRandom(number);
-  for (let from = position; from < end; ) {
+  for (let from = position; from < end;) {
     const piece = Math.floor(from / torn.grainBytes);
     const to = Math.min(end, (piece + 1) * torn.grainBytes);
     if (torn.arrived(piece)) store.write(bytes.subarray(from - position, to - position), from);

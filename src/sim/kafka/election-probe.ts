@@ -1,5 +1,4 @@
 import { isDefaultLog } from "../../common/log-id.ts";
-import { deferred } from "../../common/promises.ts";
 import { EARLIEST, LATEST } from "../../kafka/protocol/data.ts";
 import { REMEMBERED_APPENDS } from "../../statemachine/cursors.ts";
 import type { SimHost } from "../cluster/host.ts";
@@ -20,7 +19,7 @@ const CHECK_MS = 500;
  */
 export class ElectionProbe extends KafkaWriter {
   #client: KafkaClient | undefined;
-  #nextLeader = deferred<SimHost>();
+  #nextLeader = Promise.withResolvers<SimHost>();
 
   constructor(name: string, topic: KafkaTopic) {
     super(name, topic, () => CHECK_MS);
@@ -37,7 +36,7 @@ export class ElectionProbe extends KafkaWriter {
     if (producer === undefined) return;
     this.#client = client;
     while (!this.isStopped) {
-      this.#nextLeader = deferred();
+      this.#nextLeader = Promise.withResolvers();
       const leader = await Promise.race([this.#nextLeader.promise, client.host.sleep(CHECK_MS)]);
       if (leader !== undefined) await this.#write(client, producer, leader);
     }

@@ -230,7 +230,7 @@ export async function servedBy(simulation: Simulation, log: LogApi): Promise<Ser
   let ended = false;
 
   const read = async (): Promise<void> => {
-    for (let from: number = log.status().logStartOffset; ; ) {
+    for (let from: number = log.status().logStartOffset; ;) {
       const {
         run,
         highWatermark,

@@ -68,7 +68,7 @@ async function readOnce(source: LogSource): Promise<ReadLog | undefined> {
   const logStartOffset = await source.logStartOffset();
   let compactedTo: number | undefined;
 
-  for (let from = logStartOffset; ; ) {
+  for (let from = logStartOffset; ;) {
     const page = await source.read(from);
     if (page === undefined) return undefined;
     compactedTo ??= page.compactedTo ?? 0;

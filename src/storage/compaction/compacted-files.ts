@@ -260,7 +260,7 @@ export class FetchedFiles {
 }
 
 async function fill(file: File, bytes: number, sha256: string, read: ReadPiece): Promise<boolean> {
-  for (let at = 0; at < bytes; ) {
+  for (let at = 0; at < bytes;) {
     const piece = await read(at);
     if (piece === undefined || piece.length === 0 || at + piece.length > bytes) return false;
     await file.write([piece], at);

@@ -257,7 +257,7 @@ export class Merger {
       const written = filter.writtenMs(header);
       const kept = records.map((record, i) => filter.keeps(record, header.baseOffset + i, written));
 
-      for (let from = 0; from < kept.length; ) {
+      for (let from = 0; from < kept.length;) {
         let end = from + 1;
         while (end < kept.length && kept[end] === kept[from]) end++;
 

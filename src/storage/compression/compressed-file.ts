@@ -58,7 +58,7 @@ export class CompressedFile implements File {
   async read(into: Uint8Array, position: number): Promise<number> {
     const { blockBytes, logicalBytes } = this.#head;
     const end = Math.min(position + into.length, logicalBytes);
-    for (let at = position; at < end; ) {
+    for (let at = position; at < end;) {
       const block = Math.floor(at / blockBytes);
       const within = at - block * blockBytes;
       const length = Math.min(end - at, blockBytes - within);

@@ -12,7 +12,7 @@ export async function* mapFiles<F, R>(
   bytesOf: (file: F) => number,
   work: (file: F, at: number) => Promise<R>,
 ): AsyncGenerator<readonly [file: F, result: R, at: number], void, void> {
-  for (let from = 0; from < files.length; ) {
+  for (let from = 0; from < files.length;) {
     const group = firstGroup(files.slice(from, from + GROUP_FILES), bytesOf);
     const results = group.map((file, i) => work(file, from + i));
     await Promise.allSettled(results);

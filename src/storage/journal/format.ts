@@ -155,7 +155,7 @@ export interface DecodedGroup extends Omit<Group, "chunks"> {
 /** Returns undefined if the lengths of the groups do not add up to the record. */
 export function decodeGroups(record: Buffer): readonly DecodedGroup[] | undefined {
   const groups: DecodedGroup[] = [];
-  for (let at = 0; at < record.length; ) {
+  for (let at = 0; at < record.length;) {
     if (at + LOG_ID_AT > record.length) return undefined;
     const start = at + LOG_ID_AT + record.readUInt8(at + ID_LENGTH_AT);
     const end = start + record.readUInt32LE(at);

@@ -1,6 +1,5 @@
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Scheduler } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { byteLengthOf } from "../disk/file-system.ts";
 import { Erasures, type LogEntries } from "./erasures.ts";
 import { type Group, groupBytes } from "./format.ts";
@@ -14,7 +13,7 @@ interface Waiting extends Group {
   readonly entries: LogEntries;
   readonly user: JournalUser;
   readonly bytes: number;
-  readonly written: Deferred<boolean>;
+  readonly written: PromiseWithResolvers<boolean>;
 }
 
 /**
@@ -83,7 +82,7 @@ export class JournalWriter {
     const { logId } = user;
     const bytes = groupBytes(logId, byteLengthOf(chunks));
     const entries = { logId, first, last };
-    const written = deferred<boolean>();
+    const written = Promise.withResolvers<boolean>();
     const waiting = { logId, prevChain, chunks, entries, user, bytes, written };
 
     // The default log goes first, because all other logs depend on it.

@@ -138,7 +138,7 @@ function addGroups(groups: Map<LogId, JournaledGroup[]>, parts: readonly Copy[])
  */
 async function* slotsOf(file: File, newest: SlotHeader, end: number): AsyncIterable<Slot> {
   const { slots, oldest } = newest;
-  for (let sequence = oldest; sequence < end; ) {
+  for (let sequence = oldest; sequence < end;) {
     const count = Math.min(PIECE_SLOTS, end - sequence, slots - (sequence % slots));
     const [start] = copiesOf(newest, sequence);
     const piece = await readAt(file, start, count * SLOT_BYTES);

@@ -129,7 +129,7 @@ function decode(bytes: Buffer): SavedGroups | undefined {
   if (bytes.readUInt32LE(CRC_AT) !== crc32(bytes.subarray(ID_AT))) return undefined;
 
   const groups: JournaledGroup[] = [];
-  for (let at = GROUPS_AT; at < bytes.length; ) {
+  for (let at = GROUPS_AT; at < bytes.length;) {
     const start = at + FRAMES_AT;
     if (start > bytes.length) return undefined;
     at = start + bytes.readUInt32LE(at);

@@ -1,7 +1,6 @@
 import type { LogIndex } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { Frame } from "../../common/frame.ts";
-import { deferred } from "../../common/promises.ts";
 import type { EntryId } from "../../raft/index.ts";
 import type { CorruptEntry, EntryPresence } from "../types.ts";
 import type { FrameReader } from "./frame-reader.ts";
@@ -127,7 +126,7 @@ export class EntryRewriter {
   async #repairOpen(segment: OpenSegment, entry: CorruptEntry, frame: Frame): Promise<void> {
     const { faults, segments } = this.#contents;
     const { index, position } = entry;
-    const done = deferred<void>();
+    const done = Promise.withResolvers<void>();
 
     this.#writer.exclusively(async () => {
       const { files } = segment;

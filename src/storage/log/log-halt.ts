@@ -1,5 +1,4 @@
 import { FatalError, LogError } from "../../common/errors.ts";
-import { deferred } from "../../common/promises.ts";
 import { messageOf } from "../../common/realms.ts";
 import { corruptionIn } from "../disk/corruption.ts";
 import { LostFileError } from "../disk/file-system.ts";
@@ -10,8 +9,8 @@ import type { LogListener } from "../types.ts";
  */
 export class LogHalt {
   readonly #listener: LogListener;
-  readonly #halted = deferred<void>();
-  readonly #writingFailed = deferred<void>();
+  readonly #halted = Promise.withResolvers<void>();
+  readonly #writingFailed = Promise.withResolvers<void>();
   #failure: FatalError | undefined;
   #closed = false;
 

@@ -1,6 +1,5 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
-import { deferred } from "../../common/promises.ts";
 import { type CheckpointStore, isIntact } from "../snapshots/checkpoints.ts";
 import type { LogStart, SegmentStatus } from "../types.ts";
 import type { LogContents, Segment } from "./log-contents.ts";
@@ -101,7 +100,7 @@ export class LogStartMover {
    */
   async replace(start: LogStart, taken: () => void, recorded: ResetRecord = {}): Promise<void> {
     const { last } = start;
-    const done = deferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#writer.exclusively(async () => {
       const gone = last.index > this.#contents.start.last.index ? this.#dropThrough(start) : [];
       taken();

@@ -195,7 +195,7 @@ function firstStamp(tail: LogTail, term: Term, timestamp: number): Writable<Fram
 export function parseBlock(bytes: Uint8Array, prevChain: number | undefined): FrameBlock {
   const view = viewOf(bytes);
   let chain = prevChain;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = checkFrame(view, at, chain);
     if (typeof length === "string") {
       throw new LogError("CORRUPT", `byte ${at} of received frames: ${FAULT_WORDS[length]}`);

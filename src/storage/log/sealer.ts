@@ -110,7 +110,7 @@ export class Sealer {
     const digest = new SegmentDigest();
     const { firstIndex, lastIndex } = segment;
     try {
-      for (let index = firstIndex; index <= lastIndex; ) {
+      for (let index = firstIndex; index <= lastIndex;) {
         const run = await this.#reader.readSegment(segment, index, PIECE_BYTES, lastIndex);
         for (const chunk of run.chunks) digest.update(chunk);
         index = (run.last.index + 1) as LogIndex;

@@ -361,7 +361,7 @@ export class SegmentDigest {
 
   update(bytes: Uint8Array): void {
     this.#hash.update(bytes);
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const room = BLOCK_BYTES - (this.#length % BLOCK_BYTES);
       const piece = bytes.subarray(at, at + room);
       this.#blockCrc = crc32(piece, this.#blockCrc);

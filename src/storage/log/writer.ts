@@ -1,7 +1,6 @@
 import { assert } from "../../common/assert.ts";
 import type { LogIndex } from "../../common/brand.ts";
 import { MAX_GROUP_BYTES, MAX_JOURNALED_LOG_BYTES } from "../../common/limits.ts";
-import { deferred } from "../../common/promises.ts";
 import type { NewGroup } from "../journal/journal-writer.ts";
 import type { LogJournal } from "../journal/log-journal.ts";
 import type { LogListener } from "../types.ts";
@@ -170,7 +169,7 @@ export class LogWriter {
   /** Discards the waiting entries, and runs `work` after the write that is in progress. */
   restart(work: () => Promise<void>): Promise<void> {
     this.#forget(0 as LogIndex);
-    const done = deferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#add(async () => {
       await this.#indexEntries.idle();
       await work();

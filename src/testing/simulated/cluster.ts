@@ -639,7 +639,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     ask: (host: SimHost) => Promise<T>,
   ): Promise<T> {
     const endMs = this.nowMs + timeoutMs;
-    for (let last: LogError | undefined; ; ) {
+    for (let last: LogError | undefined; ;) {
       for (const host of hosts) {
         try {
           return await ask(host);

@@ -4,7 +4,6 @@ import { shownOption } from "../../client/shown-values.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
 import { type AnyNames, rejectUnknownOptions } from "../../client/usage-warnings.ts";
 import { invalid } from "../../common/errors.ts";
-import { deferred } from "../../common/promises.ts";
 import { isError, messageOf } from "../../common/realms.ts";
 import { coverageText } from "./coverage-text.ts";
 import { type CrashPlace, ExploredRun, OPEN_UNTIL, type RunPlan } from "./explored-run.ts";
@@ -306,7 +305,7 @@ async function runTest<Cluster extends ExploredCluster>(
   const run = new ExploredRun(plan);
   const cluster = await create(nodes, seed, run);
 
-  const stuck = deferred<never>();
+  const stuck = Promise.withResolvers<never>();
   const ticks = (): number =>
     run.hasSkipped === true ? SKIPPED_STANDSTILL_TICKS : STANDSTILL_TICKS;
   const onStandstill = (): void => {

@@ -2,7 +2,6 @@
 // wrapper gives a program places to crash around each call, and shuts a crashed program out.
 import { executionAsyncResource } from "node:async_hooks";
 import { types } from "node:util";
-import { deferred } from "../../common/promises.ts";
 import type { ExploredRun } from "./explored-run.ts";
 import { never, type ProgramProcess } from "./program-process.ts";
 import { ignoreRejectionsOfCrashed, responsibleProgram, type TestTime } from "./time.ts";
@@ -169,7 +168,7 @@ export class External {
       if (!types.isPromise(result)) return result;
 
       const { onEnd } = caller.client.process;
-      const { promise, reject, resolve } = deferred<unknown>();
+      const { promise, reject, resolve } = Promise.withResolvers<unknown>();
       const crashed = (): void => {
         // Nobody awaits the promise of a listener.
         promise.catch(() => undefined);

@@ -1,5 +1,4 @@
 import { LogError } from "../../common/errors.ts";
-import { deferred } from "../../common/promises.ts";
 import { usageWarnings } from "../../client/client-warnings.ts";
 import type { Client } from "../../client/log-client.ts";
 import { ClientProcess, type SimClientOptions } from "../../sim/calls/client-process.ts";
@@ -62,8 +61,8 @@ export class Program<Result = unknown> implements TestProgram<Result> {
   readonly #simulation: Simulation;
   readonly #time: TestTime;
   readonly #code: ProgramCode<Result>;
-  readonly #result = deferred<Result>();
-  readonly #endIsAwaited = deferred<void>();
+  readonly #result = Promise.withResolvers<Result>();
+  readonly #endIsAwaited = Promise.withResolvers<void>();
   #isDone = false;
 
   constructor(

@@ -3,7 +3,6 @@ import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { afterCongestion, type Cancel } from "../../common/ports.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import { type Handshake, isAnswer, type PeerMessage } from "../peer-transport.ts";
 import { BatchQueue } from "./batch-queue.ts";
 import {
@@ -27,7 +26,7 @@ interface Led {
 
 interface PendingHandshake {
   readonly logId: LogId;
-  readonly answered: Deferred<Handshake>;
+  readonly answered: PromiseWithResolvers<Handshake>;
   readonly cancelTimer: Cancel;
 }
 
@@ -75,7 +74,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
 
   meet(logId: LogId, handshake: Handshake, timeoutMs: number): Promise<Handshake> {
     const callId = ++this.#lastCallId;
-    const answered = deferred<Handshake>();
+    const answered = Promise.withResolvers<Handshake>();
     const { scheduler } = this.#context;
     const cancelTimer = afterCongestion(scheduler, timeoutMs, this.#stream.sinceCongested, () =>
       this.#endHandshake(callId, new LogError("TIMEOUT", `${this.#peer} did not answer`)),

@@ -10,7 +10,6 @@ import {
 import { SANDBOX_VERBS, type SandboxAction, type Scenario } from "../../sim/sandbox/scenario.ts";
 import type { SceneHistory } from "../history.ts";
 import type { BrokenRule, FromWorker, Request, ToWorker } from "../sandbox/messages.ts";
-import { type Deferred, deferred } from "../../common/promises.ts";
 import type { Shown } from "./address.ts";
 import { failureOf } from "./answers.ts";
 
@@ -59,7 +58,7 @@ export class SimulatedSource implements Source {
   readonly #worker = new Worker("worker.js", { type: "module" });
   readonly #history: SceneHistory;
   readonly #listener: Listener;
-  readonly #asked = new Map<number, Deferred<unknown>>();
+  readonly #asked = new Map<number, PromiseWithResolvers<unknown>>();
   #scenario: Scenario | undefined;
   #run = 0;
   #requests = 0;
@@ -105,7 +104,7 @@ export class SimulatedSource implements Source {
 
   ask(request: Request, atMs: number): Promise<unknown> {
     const id = ++this.#requests;
-    const answer = deferred<unknown>();
+    const answer = Promise.withResolvers<unknown>();
     this.#asked.set(id, answer);
     this.#send({ type: "ask", id, request, atMs });
     return answer.promise;

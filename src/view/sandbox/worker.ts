@@ -41,7 +41,7 @@ async function work(): Promise<void> {
   isWorking = true;
 
   try {
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       const current = sandbox;
       if (current === undefined) break;
       if (current.nowMs < untilMs) {

@@ -192,7 +192,7 @@ export function interceptStreams(server: Http2Server, intercept: (call: NewStrea
   const [listener] = server.listeners("stream");
   assert(listener !== undefined, "a grpc-js server listens to its streams");
   server.removeAllListeners("stream");
-  server.on("stream", (stream, headers, flags, rawHeaders: readonly string[] = []) => {
+  server.on("stream", (stream: ServerHttp2Stream, headers, flags, rawHeaders) => {
     const serve = () => void listener(stream, headers, flags, rawHeaders);
     intercept({ stream, headers, rawHeaders, serve });
   });

@@ -1,6 +1,6 @@
 // A cancelled call resets its HTTP/2 stream. To stop floods, Node's server allows each connection
 // 1000 resets, plus 33 per second. Beyond that it fails all calls of the connection with "error
-// code 2", and Node 20 has no option to change this. So client and server both count the resets,
+// code 2", and grpc-js has no option to change this. So client and server both count the resets,
 // and move to a new connection before the limit. They also do so before a connection has used up
 // its stream ids. Each call takes the next odd number below 2^31, and none can be used again.
 import { constants, type Http2Session, type ServerHttp2Stream } from "node:http2";

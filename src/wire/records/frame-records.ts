@@ -144,7 +144,7 @@ export function selectRecords(
     const records = splitBatch(payloadOf(frame));
     const wanted = records.map((record, i) => isWanted(record, baseOffset + i));
 
-    for (let from = wanted.indexOf(true); from >= 0; ) {
+    for (let from = wanted.indexOf(true); from >= 0;) {
       const next = wanted.indexOf(false, from);
       const end = next < 0 ? wanted.length : next;
       if (end - from === wanted.length) frames.push(frame);

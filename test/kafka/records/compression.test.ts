@@ -56,8 +56,6 @@ describe.each(COMPRESSORS)("$name", ({ codec, compress }) => {
       readRecords(await decompress(codec, compressed.subarray(0, end), LIMIT), 1);
     expect(await read(compressed.length)).toHaveLength(1);
     const codes = ["CORRUPT_MESSAGE", "MESSAGE_TOO_LARGE"];
-    // The zstd of Node 22 returns what it has so far. The count of records then shows the cut.
-    if (codec === "zstd") codes.push("INVALID_RECORD");
     // Java's header alone is a whole stream without blocks.
     const cuts = [...compressed.keys()].filter((at) => compressed[0] !== 0x82 || at !== 16);
     for (const at of cuts) {
@@ -131,11 +129,6 @@ describe("lz4", () => {
   ])("reads or refuses a frame with %s", async (_, bytes, expected) => {
     expect(await outcome("lz4", bytes)).toMatch(new RegExp(`^${expected}(_MESSAGE)?$`));
   });
-});
-
-it("says which version of Node.js is needed, if this one has no zstd", async () => {
-  const expected = "zstdDecompress" in zlib ? /is corrupt/ : /Node\.js 22\.15 or later/;
-  await expect(decompress("zstd", hex("00 00 00 00 00"), LIMIT)).rejects.toThrow(expected);
 });
 
 it("lets the event loop run while it decodes very many small blocks", async () => {

@@ -2,7 +2,6 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { deferred } from "../../../src/common/promises.ts";
 import { sleep } from "../../../src/common/scope.ts";
 import type { Progress } from "../../../src/offline/one-log/add-log.ts";
 import { restoreBackup } from "../../../src/offline/restore/restore-backup.ts";
@@ -119,7 +118,7 @@ describe("the files of an unfinished restore", () => {
   it("are not published for other voters", async () => {
     const cluster = await besideShop(7, { ...withKeys(() => [1]), nodes: 4, founders: 3 });
     const running = cluster.connect();
-    const joined = deferred<void>();
+    const joined = Promise.withResolvers<void>();
     const askOnce = running.askOnce.bind(running);
     let isPublishing = false;
     running.askOnce = async (...call) => {

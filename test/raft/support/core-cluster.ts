@@ -160,7 +160,7 @@ export class CoreCluster {
   /** Disks sync and packets arrive, in order, until nothing is left to do at this moment. */
   settle(): void {
     let delivered = 0;
-    for (let quiet = false; !quiet; ) {
+    for (let quiet = false; !quiet;) {
       quiet = true;
       for (const node of this.nodes.values()) while (node.settle()) quiet = false;
       while (this.packets.length > 0) {

@@ -181,7 +181,7 @@ export class Scenario {
   #settle(ids: readonly NodeId[]): void {
     if (ids.length === 0) return this.#cluster.settle();
     const cluster = this.#cluster;
-    for (let quiet = false; !quiet; ) {
+    for (let quiet = false; !quiet;) {
       quiet = true;
       for (const id of ids) if (this.#sync(id)) quiet = false;
       const at = cluster.packets.findIndex(

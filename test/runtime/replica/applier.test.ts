@@ -4,7 +4,6 @@ import { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { encodeFrame, FrameBlock } from "../../../src/common/frame.ts";
 import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
-import { deferred } from "../../../src/common/promises.ts";
 import { Applier } from "../../../src/runtime/replica/applier.ts";
 import { encodeControl } from "../../../src/statemachine/control.ts";
 import { LogState, type StateImage } from "../../../src/statemachine/log-state.ts";
@@ -74,7 +73,7 @@ describe("an applier", () => {
   });
 
   it("forgets unapplied entries when a snapshot replaces them", async () => {
-    const { promise, resolve } = deferred<Offset>();
+    const { promise, resolve } = Promise.withResolvers<Offset>();
     const { applier, state, captured } = applierOf(() => promise);
     applier.appending(trims(1, 5));
     applier.commit(LogIndex(5), Term(1));

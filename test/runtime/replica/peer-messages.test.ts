@@ -95,7 +95,7 @@ describe("frames from a peer", () => {
 
   it("are refused if one message has more than a list may have", () => {
     const frames: Frame[] = [];
-    for (let end = tail(); frames.length <= MAX_MESSAGE_ELEMENTS; ) {
+    for (let end = tail(); frames.length <= MAX_MESSAGE_ELEMENTS;) {
       const frame = frameAfter(end);
       frames.push(frame);
       end = nextTail(end, frame.header, frame.bytes.length, false);

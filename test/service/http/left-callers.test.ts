@@ -1,5 +1,4 @@
 import { describe, expect, it, vi } from "vitest";
-import { deferred } from "../../../src/common/promises.ts";
 import { until } from "../../support/until.ts";
 import { PROBE, serve } from "./raw-callers.ts";
 
@@ -72,7 +71,7 @@ describe.each(CALLERS)("When %s gives up", (_, headers) => {
   it("its read from a hung bucket holds no place", async () => {
     const { leader, node, post, send } = await serve(3);
     await post("a");
-    const read = vi.spyOn(node, "read").mockReturnValueOnce(deferred<never>().promise);
+    const read = vi.spyOn(node, "read").mockReturnValueOnce(Promise.withResolvers<never>().promise);
     const caller = send(requestWith(headers, "GET /records"));
     await until(() => read.mock.calls.length === 1);
     const open = leader.connections.count;

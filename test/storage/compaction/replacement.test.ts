@@ -47,7 +47,7 @@ describe("a reader", () => {
     const { disk, source, compacted } = await bench();
 
     const seen: SourceRecord[] = [];
-    for (let next = 0; next < compacted.upTo.nextOffset; ) {
+    for (let next = 0; next < compacted.upTo.nextOffset;) {
       const grows = source.segments.length < 5;
       if (grows) supersede(source, disk);
       const [read] = await Promise.all([

@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { deferred } from "../../../src/common/promises.ts";
 import { FilePool } from "../../../src/storage/disk/file-pool.ts";
 import type { File, FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { turns } from "../../support/until.ts";
@@ -20,7 +19,7 @@ describe("the pool of files for reads", () => {
   it("makes a read wait for another one when too many files are open", async () => {
     const files = new CountingFiles();
     const pool = new FilePool(files.fileSystem);
-    const end = deferred<void>();
+    const end = Promise.withResolvers<void>();
     let done = 0;
 
     const reads = Array.from({ length: 100 }, (_, segment) =>

@@ -1,5 +1,4 @@
 import { describe, expect, it } from "vitest";
-import { deferred } from "../../../src/common/promises.ts";
 import type { File, FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { sharedDisk } from "../../../src/storage/disk/shared-disk.ts";
 import { turns } from "../../support/until.ts";
@@ -42,7 +41,7 @@ describe("the disk that named logs share", () => {
   it("runs four syncs at once, and syncs votes first", async () => {
     const bench = diskBench(100);
     const files = await bench.keep(..."abcdef", "1/hard-state.0", "2/disks.1");
-    const end = deferred<void>();
+    const end = Promise.withResolvers<void>();
     bench.synced = end.promise;
     const writes = files.map((file) => file.writeAndSync(BYTES, 0));
     await turns(1);

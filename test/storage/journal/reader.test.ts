@@ -89,7 +89,7 @@ function corruptBothCopies(slot: number) {
 /** Writes records of one entry each, until the next one would get this sequence number. */
 async function fillUpTo(next: number, records: number) {
   while (ring.next < next - records) await ring.write([], ring.next);
-  for (let last = segment; ring.next < next; ) {
+  for (let last = segment; ring.next < next;) {
     const frames = after(last, 1, 1);
     await write(last, frames, next - records);
     last = frames;

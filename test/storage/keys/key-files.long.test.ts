@@ -173,7 +173,7 @@ describe("the choice of files to merge", () => {
     let written = 0;
     for (let saved = 0; saved < 1000; saved++) {
       files.push(fileOf(saved * 50_000, 50_000));
-      for (let chosen; (chosen = filesToMerge(files, 0)).length > 0; ) {
+      for (let chosen; (chosen = filesToMerge(files, 0)).length > 0;) {
         const first = chosen[0] as KeyFile;
         const pairs = chosen.reduce((sum, file) => sum + file.pairs, 0);
         files = files.toSpliced(files.indexOf(first), chosen.length, fileOf(first.from, pairs));

@@ -213,7 +213,7 @@ describe("the cache of recent frames", () => {
 
       const again = await openLog(disk.mount());
       const last = LogIndex(bytes.length);
-      for (let index = 1; index <= last; ) {
+      for (let index = 1; index <= last;) {
         const run = await again.log.read(LogIndex(index), 1 << 20, last);
         const expected = Buffer.concat(bytes.slice(index - 1, run.last.index));
         expect(Buffer.concat(run.chunks).equals(expected)).toBe(true);

@@ -5,7 +5,6 @@ import { setImmediate } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { type LogIndex, type Offset, Term } from "../../../src/common/brand.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { deferred } from "../../../src/common/promises.ts";
 import type { SimDisk } from "../../../src/sim/disk/index.ts";
 import { withOverrides, type FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";
@@ -168,7 +167,7 @@ describe("a log", () => {
 describe("a log whose index entries are slow to write", () => {
   async function slowLog() {
     const disk = await newDisk();
-    const released = deferred<void>();
+    const released = Promise.withResolvers<void>();
     const opened = await openLog(withSlowIndex(disk.mount(), released.promise));
     return { ...opened, disk, release: () => released.resolve() };
   }

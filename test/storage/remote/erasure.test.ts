@@ -1,7 +1,6 @@
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { Budget } from "../../../src/common/budget.ts";
-import { deferred } from "../../../src/common/promises.ts";
 import { SimDisk } from "../../../src/sim/disk/sim-disk.ts";
 import { openRemoteStore } from "../../../src/storage/system/remote-store.ts";
 import { BlockCache } from "../../../src/storage/remote/block-cache.ts";
@@ -80,7 +79,7 @@ describe("the cache of remote records", () => {
   });
 
   it("does not store a block that arrives after its trim", async () => {
-    const [disk, block] = [new SimDisk(), deferred<Uint8Array>()];
+    const [disk, block] = [new SimDisk(), Promise.withResolvers<Uint8Array>()];
     const cache = cacheOn(disk, block.promise);
     const reading = cache.read("old", 10, new Uint8Array(10), 0);
     await cache.keepOnly(() => false);

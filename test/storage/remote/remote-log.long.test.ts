@@ -7,7 +7,6 @@ import type { LogIndex, Offset, Term } from "../../../src/common/brand.ts";
 import { Budget } from "../../../src/common/budget.ts";
 import { headerIndexAt, viewOf } from "../../../src/common/frame.ts";
 import { seededRandom } from "../../../src/common/ports.ts";
-import { deferred } from "../../../src/common/promises.ts";
 import type { RemoteSegment } from "../../../src/common/remote-segment.ts";
 import { SimDisk } from "../../../src/sim/disk/index.ts";
 import { withFile } from "../../../src/storage/disk/file-system.ts";
@@ -87,7 +86,7 @@ async function stored(cacheBytes = 1 << 30, idleEntries = 0) {
 async function readFrom(log: RemoteLog, from: number, end: number) {
   const found: { offset: number; value: string }[] = [];
   let next: LogIndex | undefined;
-  for (let at = from as Offset; at < end; ) {
+  for (let at = from as Offset; at < end;) {
     const { run, nextOffset } = await log.read(at, 100_000, next);
     found.push(...recordsOf(run.chunks));
     next = (run.last.index + 1) as LogIndex;
@@ -183,7 +182,7 @@ describe("a folder that hangs", () => {
     const disk = new SimDisk();
     const mount = disk.mount();
     await mount.makeDirectory("share");
-    const hangs = deferred<readonly string[]>();
+    const hangs = Promise.withResolvers<readonly string[]>();
     const paths: string[] = [];
     const list = (path: string) => (paths.push(path), hangs.promise);
     const clock = { ms: 0, nowMs: () => clock.ms };

@@ -9,7 +9,7 @@ import type { Surface } from "./surface.ts";
 
 /** Adds the commands, their aliases, flags and the choices of flags, as `--help` shows them. */
 export async function addCommands(surface: Surface, root: string): Promise<void> {
-  for (let paths = [""]; paths.length > 0; ) {
+  for (let paths = [""]; paths.length > 0;) {
     const pages: string[] = [];
     for (const path of paths) pages.push(await helpOf(root, path));
     paths = paths.flatMap((path, at) => {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from "vitest";
-import { type Deferred, deferred } from "../../../src/common/promises.ts";
 import type { RecordPicture, RecordsPicture } from "../../../src/common/scene/scene.ts";
 import { Search } from "../../../src/view/page/records/search.ts";
 
 /** A search of 300 offsets, whose steps the test answers. */
 function searchByHand(before?: number) {
-  const steps: (Deferred<RecordsPicture> & { readonly from: number | undefined })[] = [];
+  const steps: (PromiseWithResolvers<RecordsPicture> & { readonly from: number | undefined })[] =
+    [];
   const search = new Search(
     { table: "records", node: "n1", text: "a", before },
     (query) => {

@@ -1,10 +1,9 @@
 import net, { type TcpNetConnectOpts } from "node:net";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { deferred } from "../../../src/common/promises.ts";
 import { NodeConnections } from "../../../src/wire/grpc/calls.ts";
 
 it("ends an unanswered attempt to connect at close, so that the process can exit", async () => {
-  const dialed = deferred<net.Socket>();
+  const dialed = Promise.withResolvers<net.Socket>();
   // A lookup that never ends leaves the socket connecting, as dropped packets do.
   const hang = (options: TcpNetConnectOpts) => {
     const socket = net.createConnection({ ...options, host: "localhost", lookup() {} });

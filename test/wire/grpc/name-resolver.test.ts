@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { credentials } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { deferred } from "../../../src/common/promises.ts";
 import { startService } from "../../../src/service/server.ts";
 import { callUnary } from "../../../src/wire/grpc/grpc-channel.ts";
 import { clientFollowingName } from "../../../src/wire/grpc/name-resolver.ts";
@@ -59,7 +58,7 @@ describe("The name of a test container", () => {
 
 describe("A closed client", () => {
   it("withdraws the lookups that wait behind hanging ones", async () => {
-    const hanging = deferred<never[]>();
+    const hanging = Promise.withResolvers<never[]>();
     const lookup = vi.spyOn(dns, "lookup").mockImplementation(() => hanging.promise as never);
     const options = { "grpc.enable_http_proxy": 0 };
     const clients = Array.from({ length: 40 }, (_, at) =>
@@ -76,7 +75,7 @@ describe("A closed client", () => {
 
 describe("A name whose lookup hangs", () => {
   it("does not hold up other names, however many callers ask for it", async () => {
-    const hanging = deferred<never[]>();
+    const hanging = Promise.withResolvers<never[]>();
     const found = [{ address: NEW_IP, family: 4 }];
     vi.spyOn(dns, "lookup").mockImplementation(
       async (host) => (host === "stopped.test" ? hanging.promise : found) as never,

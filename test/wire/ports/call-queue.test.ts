@@ -40,7 +40,7 @@ class Loop {
   /** Lets calls arrive at `perMs` for `forMs`, and returns the lengths of the turns. */
   load(perMs: number, forMs: number, owed = 0): number[] {
     const turns: number[] = [];
-    for (const endMs = this.nowMs + forMs; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + forMs; this.nowMs < endMs;) {
       const sinceMs = this.nowMs;
       owed -= this.arrive("read", Math.floor(owed)).length;
       turns.push(this.turn());

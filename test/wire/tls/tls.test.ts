@@ -6,7 +6,6 @@ import { connect as connectTls, type TLSSocket } from "node:tls";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { validFor } from "../../../src/cli/authority.ts";
 import { type LogError, withoutHint } from "../../../src/common/errors.ts";
-import { deferred } from "../../../src/common/promises.ts";
 import { systemClock } from "../../../src/common/system-ports.ts";
 import { TlsCredentials } from "../../../src/wire/tls/tls.ts";
 import { certificateName, expiryOf } from "../../../src/wire/tls/certificates.ts";
@@ -261,8 +260,8 @@ describe("a TLS port", () => {
     const credentials = await TlsCredentials.load(files);
     const { port, callers } = await serve(credentials);
 
-    const removed = deferred<void>();
-    const hello = deferred<void>();
+    const removed = Promise.withResolvers<void>();
+    const hello = Promise.withResolvers<void>();
     const relay = createServer((client) => {
       const server = connect(port, "127.0.0.1");
       server.pipe(client);

@@ -12,7 +12,7 @@ import {
   newLogId,
 } from "../../../common/log-id.ts";
 import { partitionName, partitionsOf } from "../../../common/partition-name.ts";
-import { type Deferred, deferred, Sequencer } from "../../../common/promises.ts";
+import { Sequencer } from "../../../common/promises.ts";
 import { type Catalogue, findLog, NO_DELETIONS } from "../../../statemachine/catalogue.ts";
 import {
   badCombination,
@@ -42,7 +42,7 @@ import { askForTopic } from "./wanted-topics.ts";
 interface WaitingCreation extends Creation {
   readonly name: string;
   readonly changes: Partial<LogSettings>;
-  readonly done: Deferred<NamedLog>;
+  readonly done: PromiseWithResolvers<NamedLog>;
 }
 
 /** A log or partition that is about to be created. */
@@ -53,7 +53,7 @@ interface NewLog {
   /** Set if the log begins with the files of a backup. */
   readonly beginning?: Beginning | undefined;
   /** Settles the call of `create` that asked for this log. It is set only for partition 0. */
-  readonly done?: Deferred<NamedLog> | undefined;
+  readonly done?: PromiseWithResolvers<NamedLog> | undefined;
 }
 
 /** Reads and changes the catalogue, through the default log. */
@@ -74,7 +74,7 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   create(name: string, changes: Partial<LogSettings>, options: Creation = {}): Promise<NamedLog> {
-    const done = deferred<NamedLog>();
+    const done = Promise.withResolvers<NamedLog>();
     this.#creations.push({ ...options, name, changes, done });
     void this.#turns.run(() => this.#createWaiting());
     return done.promise;

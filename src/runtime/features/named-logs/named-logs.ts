@@ -9,7 +9,6 @@ import {
   sequenceOf,
 } from "../../../common/log-id.ts";
 import type { Cancel } from "../../../common/ports.ts";
-import { deferred } from "../../../common/promises.ts";
 import { within } from "../../../common/scope.ts";
 import { byCreation } from "../../../common/topics.ts";
 import {
@@ -180,7 +179,7 @@ export class NamedLogs {
   /** Resolves when this node knows the log's leader and settings, or the log is deleted. */
   async waitForLeader(id: LogId, signal: AbortSignal): Promise<void> {
     if (!this.#lacksLeader(id)) return;
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const waiter = { id, resolve };
     this.#leaderWaiters.add(waiter);
     await within(signal, promise).finally(() => this.#leaderWaiters.delete(waiter));

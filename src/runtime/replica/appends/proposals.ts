@@ -1,7 +1,6 @@
 import type { LogIndex, Term } from "../../../common/brand.ts";
 import { copyError, LogError } from "../../../common/errors.ts";
 import { MAX_APPEND_ENTRIES_BYTES, MAX_UNCOMMITTED_BYTES } from "../../../common/limits.ts";
-import { deferred } from "../../../common/promises.ts";
 import type { RejectReason } from "../../../raft/index.ts";
 import type { Control } from "../../../statemachine/control.ts";
 import { LeaderKey } from "../features/encryption/leader-key.ts";
@@ -331,7 +330,7 @@ export class ProposalQueue {
    */
   appendMaintenance(entries: readonly MaintenanceEntry[]): Promise<AppendAck> {
     if (!this.#open) return Promise.reject(this.#context.leader.refusal());
-    const done = deferred<AppendAck>();
+    const done = Promise.withResolvers<AppendAck>();
     this.#propose(ownEntries(entries, settleOf(done)));
     return done.promise;
   }

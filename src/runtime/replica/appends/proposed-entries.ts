@@ -1,7 +1,6 @@
 import { LogError } from "../../../common/errors.ts";
 import { type EntryType, FRAME_HEADER_BYTES } from "../../../common/frame.ts";
 import { MAX_BATCH_BYTES } from "../../../common/limits.ts";
-import type { Deferred } from "../../../common/promises.ts";
 import type { Membership } from "../../../raft/index.ts";
 import {
   type Control,
@@ -54,7 +53,7 @@ export function ownEntries(
   return entries.map((entry, at) => ownEntry(entry, at === last ? settle : undefined));
 }
 
-export function settleOf(outcome: Deferred<AppendAck>): AppendCallback {
+export function settleOf(outcome: PromiseWithResolvers<AppendAck>): AppendCallback {
   return (result) => {
     if (result instanceof LogError) outcome.reject(result);
     else outcome.resolve(result);

@@ -11,7 +11,6 @@ import {
   withoutMember,
 } from "../../../common/membership.ts";
 import type { Cancel } from "../../../common/ports.ts";
-import { type Deferred, deferred } from "../../../common/promises.ts";
 import { sleep } from "../../../common/scope.ts";
 import {
   changeTo,
@@ -47,7 +46,7 @@ const ANSWERS_EVERY_MS = 10;
 interface Ending {
   /** The index of the first entry of the change. */
   readonly index: LogIndex;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /**
@@ -63,7 +62,7 @@ export class MemberChanges implements MembersApi {
   readonly #sending: { transfers(): SnapshotStatus["transfers"] };
   readonly #learners = new Map<NodeId, CatchUp>();
   /** The callers that wait until a member has left, each with that member. */
-  readonly #awaited = new Map<Deferred<void>, NodeId>();
+  readonly #awaited = new Map<PromiseWithResolvers<void>, NodeId>();
   #ending: Ending | undefined;
   #isPromoting = false;
   #isStopped = false;
@@ -114,7 +113,7 @@ export class MemberChanges implements MembersApi {
   }
 
   left(nodeId: NodeId): Promise<void> {
-    const done = deferred<void>();
+    const done = Promise.withResolvers<void>();
     this.#awaited.set(done, nodeId);
     this.#followLeaving();
     return done.promise;
@@ -174,7 +173,7 @@ export class MemberChanges implements MembersApi {
   #propose(wanted: Membership): Promise<AppendAck> {
     const { core, leader } = this.#context;
     if (!this.#proposals.open) return Promise.reject(leader.refusal());
-    const changed = deferred<AppendAck>();
+    const changed = Promise.withResolvers<AppendAck>();
     const membership = changeTo(core.status().configuration.membership, wanted);
     this.#proposals.propose([{ ...membersEntry(membership, settleOf(changed)), membership }]);
     return changed.promise;
@@ -212,7 +211,7 @@ export class MemberChanges implements MembersApi {
 
   /** Waits for the last entry of the change that began at `index`. */
   #ended(index: LogIndex): Promise<void> {
-    const ending = { index, done: deferred<void>() };
+    const ending = { index, done: Promise.withResolvers<void>() };
     this.#ending = ending;
     this.applied();
     return ending.done.promise;

@@ -2,7 +2,6 @@ import { DoublingDelay } from "../../../common/doubling-delay.ts";
 import { LogIndex, type NodeId, type Term } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Cancel } from "../../../common/ports.ts";
-import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { PeerProgressStatus } from "../../../raft/index.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -17,7 +16,7 @@ const STOP_TIMEOUT_MS = 3000;
 const SUCCESSOR_TIMEOUT_MS = 500;
 
 interface Running {
-  readonly done: Deferred<NewLeader>;
+  readonly done: PromiseWithResolvers<NewLeader>;
   cancelTimer: Cancel;
   /** The term in which this node was the leader when the transfer was requested. */
   readonly term: Term;
@@ -55,7 +54,7 @@ export class LeadershipTransfer {
     }
     if (this.#running !== undefined) return Promise.reject(leader.refusal("transferring"));
 
-    const done = deferred<NewLeader>();
+    const done = Promise.withResolvers<NewLeader>();
     const cancelTimer = this.#expireAfter(2 * options.electionTimeoutMsMax);
     const running = { done, cancelTimer, term: leader.term };
     this.#running = running;
@@ -87,7 +86,7 @@ export class LeadershipTransfer {
     const { leader, scheduler } = this.#context;
     if (leader.role !== "leader") return;
 
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const end = (): void => resolve();
     const timers = [scheduler.after(STOP_TIMEOUT_MS, end)];
     leader.onChange((led) => {
@@ -118,7 +117,7 @@ export class LeadershipTransfer {
     this.#end()?.reject(error);
   }
 
-  #end(): Deferred<NewLeader> | undefined {
+  #end(): PromiseWithResolvers<NewLeader> | undefined {
     const running = this.#running;
     if (running === undefined) return undefined;
     this.#running = undefined;

@@ -1,4 +1,3 @@
-import { deferred } from "../../../common/promises.ts";
 import { Semaphore } from "../../../common/semaphore.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 
@@ -55,7 +54,7 @@ export class Lookups {
    */
   async waitBriefly(): Promise<void> {
     if (this.#running.size === 0) return;
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const cancel = this.#context.scheduler.after(TIMEOUT_MS, resolve);
     await Promise.race([Promise.all(this.#running.values()), promise]);
     cancel();

@@ -1,12 +1,11 @@
 import { LogIndex } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Scheduler } from "../../../common/ports.ts";
-import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { Core } from "../replica-context.ts";
 
 interface Round {
   readonly requestId: number;
-  readonly done: Deferred<void>;
+  readonly done: PromiseWithResolvers<void>;
 }
 
 /**
@@ -37,7 +36,7 @@ export class ReadGate {
   pass(): Promise<void> {
     if (this.refusal !== undefined) return Promise.reject(this.refusal);
     if (this.#gathering === undefined) {
-      const round = { requestId: this.#nextRequestId++, done: deferred<void>() };
+      const round = { requestId: this.#nextRequestId++, done: Promise.withResolvers<void>() };
       this.#gathering = round;
       this.#asked.set(round.requestId, round);
       this.#scheduler.defer(() => {

@@ -221,7 +221,7 @@ export async function fetchWhole(
   file: FileWanted,
 ): Promise<Uint8Array | undefined> {
   const pieces: Uint8Array[] = [];
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const piece = await fetchPiece(transport, peer, file, at);
     if (piece === undefined || piece.totalBytes > MAX_CHECKPOINT_BYTES) return undefined;
 

@@ -1,7 +1,6 @@
 import type { LogIndex, NodeId } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import { decodeFrame, type Frame } from "../../../common/frame.ts";
-import { deferred } from "../../../common/promises.ts";
 import { configurationIn } from "../../../statemachine/members.ts";
 import type { CorruptEntry } from "../../../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../../../transport/peer-transport.ts";
@@ -138,7 +137,7 @@ export class EntryRepair {
     const peers = new Set([...known, leader.leaderId ?? nodeId]);
     peers.delete(nodeId);
 
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     const asked = [...peers].map(async (peer) => {
       const request = { index, term, chain };
       // A peer that cannot be reached has not answered.
@@ -269,7 +268,7 @@ export class EntryRepair {
   }
 
   #pause(): Promise<void> {
-    const { promise, resolve } = deferred<void>();
+    const { promise, resolve } = Promise.withResolvers<void>();
     this.#endPause = () => resolve();
     const { scheduler, unrepaired } = this.#context;
     const delayMs = unrepaired.firstFaulty === undefined ? ASK_RARELY_MS : ASK_EVERY_MS;

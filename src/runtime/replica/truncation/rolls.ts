@@ -1,7 +1,6 @@
 import { LogIndex } from "../../../common/brand.ts";
 import type { LogError } from "../../../common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../../common/frame.ts";
-import { type Deferred, deferred } from "../../../common/promises.ts";
 import type { SegmentStatus } from "../../../storage/types.ts";
 import type { ProposalQueue } from "../appends/proposals.ts";
 import type { ReplicaContext } from "../replica-context.ts";
@@ -15,7 +14,7 @@ export class Rolls {
   readonly #context: ReplicaContext;
   readonly #proposals: ProposalQueue;
   /** The callers that wait until the entry at an index is in a sealed segment. */
-  readonly #waiting = new Map<LogIndex, Deferred<void>>();
+  readonly #waiting = new Map<LogIndex, PromiseWithResolvers<void>>();
 
   constructor(context: ReplicaContext, proposals: ProposalQueue) {
     this.#context = context;
@@ -44,7 +43,7 @@ export class Rolls {
   /** Resolves when the entry at `index` is in a sealed segment. */
   async sealedAt(index: LogIndex): Promise<void> {
     if (this.#isSealed(index)) return;
-    const waiting = this.#waiting.get(index) ?? deferred<void>();
+    const waiting = this.#waiting.get(index) ?? Promise.withResolvers<void>();
     this.#waiting.set(index, waiting);
     await waiting.promise;
   }

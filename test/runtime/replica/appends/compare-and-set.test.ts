@@ -137,7 +137,7 @@ describe("compare and set", () => {
     let done = 0;
     let conflicts = 0;
     const increment = async (): Promise<void> => {
-      for (let mine = 0; mine < 10; ) {
+      for (let mine = 0; mine < 10;) {
         const { offset, value } = await valueOf(cluster, "n");
         const leader = await cluster.leader();
         const outcome = await cluster.result(put(leader, "n", `${Number(value) + 1}`, offset));

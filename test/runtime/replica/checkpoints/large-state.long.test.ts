@@ -57,7 +57,7 @@ describe("A log whose state is larger than a message", () => {
   it("reads a checkpoint only once for all the pieces of a backup", async () => {
     const file = { kind: "checkpoint", index: leader.state.snapshotMark.index } as const;
     const pieces: Uint8Array[] = [];
-    for (let at = 0, end = 1; at < end; ) {
+    for (let at = 0, end = 1; at < end;) {
       const piece = await cluster.result(leader.fileServer.read(file, at));
       if (piece === undefined) throw new Error("the checkpoint is missing");
       pieces.push(piece.bytes);

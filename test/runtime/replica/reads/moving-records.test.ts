@@ -1,6 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../../src/common/brand.ts";
-import { deferred } from "../../../../src/common/promises.ts";
 import { CompactedLogReader } from "../../../../src/storage/compaction/compacted-reader.ts";
 import { FilePool } from "../../../../src/storage/disk/file-pool.ts";
 import { SmallCluster } from "../../../support/small-cluster.ts";
@@ -28,7 +27,7 @@ describe("a lookup during which a compaction deletes segments", () => {
     await cluster.append("a", "1");
     await cluster.result(maintenance.roll(true));
     await cluster.simulation.runFor(100);
-    const turn = deferred<void>();
+    const turn = Promise.withResolvers<void>();
     using use = vi.spyOn(FilePool.prototype, "use");
     use.mockImplementationOnce(function (this: FilePool, path, read) {
       return turn.promise.then(() => this.use(path, read));
@@ -45,7 +44,7 @@ describe("a lookup during which a compaction deletes segments", () => {
     await cluster.append("a", "1");
     await compact();
     await cluster.append("a", "2");
-    const hole = deferred<undefined>();
+    const hole = Promise.withResolvers<undefined>();
     using read = vi.spyOn(CompactedLogReader.prototype, "read");
     read.mockReturnValueOnce(hole.promise);
     const found = reader.locate(Offset(0));

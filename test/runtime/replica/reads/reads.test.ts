@@ -3,7 +3,6 @@ import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
 import { encodeFrame } from "../../../../src/common/frame.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
-import { deferred } from "../../../../src/common/promises.ts";
 import type { RaftEvent } from "../../../../src/raft/index.ts";
 import { LogReader } from "../../../../src/runtime/replica/reads/log-reader.ts";
 import {
@@ -27,7 +26,7 @@ const RUN = { first: LAST.index, last: LAST, prevChain: 0, chunks: [], byteLengt
 
 /** Begins a read at offset 8, which ends when the test settles `read`. */
 function slowRead() {
-  const read = deferred<FrameRun>();
+  const read = Promise.withResolvers<FrameRun>();
   const state = {
     highWatermark: Offset(30),
     appliedIndex: LAST.index,

@@ -95,7 +95,7 @@ function bench(disk = new SimDisk()) {
 async function send(sink: SnapshotSink, source: SnapshotSource, until?: number): Promise<void> {
   const { totalBytes } = source.offer;
   const end = until ?? totalBytes;
-  for (let at = sink.position; at < end; ) {
+  for (let at = sink.position; at < end;) {
     const bytes = await source.read(at, Math.min(200, end - at));
     await sink.write(at, bytes);
     at += bytes.length;

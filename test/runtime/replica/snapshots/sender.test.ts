@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset, Term } from "../../../../src/common/brand.ts";
 import { LogError } from "../../../../src/common/errors.ts";
-import { deferred } from "../../../../src/common/promises.ts";
 import type { RaftEvent } from "../../../../src/raft/index.ts";
 import { TransferPins } from "../../../../src/runtime/replica/truncation/transfer-pins.ts";
 import { SnapshotSender } from "../../../../src/runtime/replica/snapshots/sender.ts";
@@ -34,7 +33,7 @@ function bench(readFile = readCheckpoint, files: readonly ExportedFile[] = []) {
   const context = testReplicaContext({
     transport: {
       installSnapshot: (to, source, signal) => {
-        const { promise, resolve, reject } = deferred<void>();
+        const { promise, resolve, reject } = Promise.withResolvers<void>();
         const end = (error?: Error) => (error === undefined ? resolve() : reject(error));
         signal.addEventListener("abort", () => end(new LogError("ABORTED", "given up")));
         transfers.push({ to, source, signal, end });
@@ -61,7 +60,7 @@ function bench(readFile = readCheckpoint, files: readonly ExportedFile[] = []) {
 
 async function whole(source: SnapshotSource, maxBytes: number): Promise<Buffer> {
   const pieces: Uint8Array[] = [];
-  for (let at = 0; at < source.offer.totalBytes; ) {
+  for (let at = 0; at < source.offer.totalBytes;) {
     const piece = await source.read(at, maxBytes);
     expect(piece.length).toBeGreaterThan(0);
     expect(piece.length).toBeLessThanOrEqual(maxBytes);

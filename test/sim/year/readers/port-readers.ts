@@ -64,7 +64,7 @@ async function request({ process, service }: SimHost, log: string, query: URLSea
     takeTurn: () => Promise.resolve(),
   });
 
-  // Unlike a socket, this pair can finish a write within a tick. Node 24 then misses a `drain`,
+  // Unlike a socket, this pair can finish a write within a tick. Node then misses a `drain`,
   // unless every write fills the buffer.
   const [near, far] = duplexPair({ writableHighWaterMark: 1 });
   const socket = Object.assign(far, {
@@ -111,7 +111,7 @@ async function kafka(read: Read<Site>): Promise<void> {
   while (position < read.end) {
     const limits = { maxWaitMs: 100, minBytes: 1, maxBytes };
     const { records } = await askLeader(read, FETCH, limits, { offset: position, maxBytes });
-    for (const decoder = new Decoder(Buffer.from(records ?? [])); decoder.canReadInt32(); ) {
+    for (const decoder = new Decoder(Buffer.from(records ?? [])); decoder.canReadInt32();) {
       const batch = await decodeBatch(decoder);
       const all: Seen[] = batch.records.map((record: KafkaRecord) =>
         seenOf(read, record, hasLeadersTime),

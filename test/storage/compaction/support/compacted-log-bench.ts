@@ -144,7 +144,7 @@ export function recordsOfRun({ run }: CompactedRun): SourceRecord[] {
 function* framesOf(chunks: readonly Uint8Array[], prevChain: number): Generator<Frame> {
   const bytes = Buffer.concat(chunks);
   let chain = prevChain;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const frame = decodeFrame(bytes, at, chain);
     if (typeof frame === "string") throw new Error(`a bad frame was served: ${frame}`);
     yield frame;

@@ -2,7 +2,6 @@ import { setImmediate as diskIsIdle } from "node:timers/promises";
 import { expect } from "vitest";
 import { DEFAULT_LOG, type LogId } from "../../../../src/common/log-id.ts";
 import { seededRandom } from "../../../../src/common/ports.ts";
-import { deferred } from "../../../../src/common/promises.ts";
 import { ALL_LOST, SimDisk } from "../../../../src/sim/disk/index.ts";
 import { StorageBudgets } from "../../../../src/storage/budgets.ts";
 import { withOverrides, type FileSystem } from "../../../../src/storage/disk/file-system.ts";
@@ -177,7 +176,7 @@ export class JournalNode {
 
   /** Holds back the synced writes of the matching files, until the result is called. */
   stall(path: RegExp): () => void {
-    const ended = deferred<void>();
+    const ended = Promise.withResolvers<void>();
     this.#stalls.set(path, ended.promise);
     return () => {
       this.#stalls.delete(path);

@@ -89,7 +89,7 @@ export class PromisedLog extends Heard {
   async read(): Promise<readonly Frame[]> {
     const { start, tail } = this.log;
     const chunks: Uint8Array[] = [];
-    for (let next = start.last.index + 1; next <= tail.last.index; ) {
+    for (let next = start.last.index + 1; next <= tail.last.index;) {
       const run = await this.log.read(LogIndex(next), 1 << 20, tail.last.index);
       chunks.push(...run.chunks);
       next = run.last.index + 1;

@@ -139,7 +139,7 @@ async function expectRepaired(disk: SimDisk, mount: FileSystem, bytes: Buffer): 
 
 /** Looks at every sealed byte once. */
 export async function scrubRound(log: WriteAheadLog, maxBytes = 1 << 20): Promise<number> {
-  for (let bytes = 0; ; ) {
+  for (let bytes = 0; ;) {
     const looked = await log.scrub(maxBytes);
     bytes += looked.bytes;
     if (looked.roundEnded) return bytes;

@@ -191,7 +191,7 @@ export function append(
 export async function readAll(log: WriteAheadLog, maxBytes = 1 << 20): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   const last = log.tail.last.index;
-  for (let next = 1; next <= last; ) {
+  for (let next = 1; next <= last;) {
     const run = await log.read(next as typeof last, maxBytes, last);
     chunks.push(...run.chunks);
     next = run.last.index + 1;

@@ -162,7 +162,7 @@ async function framesOf(log: WriteAheadLog): Promise<readonly Frame[]> {
   const { start, tail } = log;
   const run = await log.read(LogIndex(start.last.index + 1), 1 << 20, tail.last.index);
   const runs = [...run.chunks];
-  for (let last = run.last.index; last < tail.last.index; ) {
+  for (let last = run.last.index; last < tail.last.index;) {
     const next = await log.read(LogIndex(last + 1), 1 << 20, tail.last.index);
     runs.push(...next.chunks);
     last = next.last.index;

@@ -319,7 +319,7 @@ function addRecords(
 ): boolean {
   const bytes = bytesOfRun(run);
   const view = viewOf(bytes);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + frameLengthAt(view, at);
     if (isDataAt(view, at)) {
       let offset: number = headerBaseOffsetAt(view, at);

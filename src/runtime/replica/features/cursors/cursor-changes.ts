@@ -1,5 +1,4 @@
 import { LogError } from "../../../../common/errors.ts";
-import { deferred } from "../../../../common/promises.ts";
 import type { CursorControl, CursorTable } from "../../../../statemachine/cursors.ts";
 import type { AppendAck } from "../../appends/append-api.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
@@ -29,7 +28,7 @@ export class CursorChanges {
   propose(decide: (cursors: CursorTable) => readonly CursorControl[]): Promise<AppendAck> {
     const { leader, log, scheduler } = this.#context;
     const proposals = this.#proposals;
-    const changed = deferred<AppendAck>();
+    const changed = Promise.withResolvers<AppendAck>();
     // The core is idle in a deferred task, so nothing is stamped between the decision and its
     // entry.
     scheduler.defer(() => {

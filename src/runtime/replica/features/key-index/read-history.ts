@@ -80,7 +80,7 @@ export class HistoryReader {
 
     let unread = this.#listed.offsets.filter((offset) => offset >= from);
     const frames: Frame[] = [];
-    for (let bytes = 0; unread.length > 0 && bytes < maxBytes; ) {
+    for (let bytes = 0; unread.length > 0 && bytes < maxBytes;) {
       const wanted = this.#spread(unread);
       const pages = await Promise.all(wanted.map((offsets) => this.#read(offsets)));
       unread = wanted.flatMap((offsets, at) =>

@@ -70,7 +70,7 @@ export async function readNewest(
   }
 
   let end = highWatermark;
-  for (let before: Offset | undefined; ; ) {
+  for (let before: Offset | undefined; ;) {
     await compactedKeys.reached(end, options);
     const offset = compactedKeys.newest(key)?.offset;
     // If the record is gone and the key has no newer one, it was a tombstone or was trimmed.

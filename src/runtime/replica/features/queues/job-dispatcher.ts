@@ -1,7 +1,6 @@
 import { copyError, LogError } from "../../../../common/errors.ts";
 import type { FrameBlock } from "../../../../common/frame.ts";
 import type { Cancel } from "../../../../common/ports.ts";
-import { type Deferred, deferred } from "../../../../common/promises.ts";
 import type { OpenJob } from "../../../../statemachine/open-jobs.ts";
 import type { QueueControl } from "../../../../statemachine/queue-controls.ts";
 import type { Queue } from "../../../../statemachine/queues.ts";
@@ -42,7 +41,7 @@ interface RunningCommand {
   readonly entries: Iterator<CommandEntry, void>;
   /** The number of jobs that the command has changed so far. */
   count: number;
-  readonly done: Deferred<number>;
+  readonly done: PromiseWithResolvers<number>;
 }
 
 const NO_OUTCOMES: ReadonlySet<ReportedOutcome> = new Set();
@@ -133,7 +132,7 @@ export class JobDispatcher {
   }
 
   command(command: QueueCommand): Promise<number> {
-    const done = deferred<number>();
+    const done = Promise.withResolvers<number>();
     const limits = { name: this.#name, logMs: this.#logMs, roundJobs: this.#roundJobs };
     this.#commands.push({ entries: planCommand(this.#queue, command, limits), count: 0, done });
     this.#wake();

@@ -337,7 +337,7 @@ export async function readPage(
   maxBytes: number,
   signal: AbortSignal,
 ): Promise<Page> {
-  for (let passedIndex = 0; ; ) {
+  for (let passedIndex = 0; ;) {
     const { nextOffset = 0, run } = await reader.read(Offset(from), maxBytes, "local", { signal });
     const frames = [...iterateFrames(Buffer.concat(run.chunks))];
     const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};

@@ -124,7 +124,7 @@ export class StoppedState {
     const starts = [...remote.segments(), ...log.segments()].map(({ baseOffset }) => baseOffset);
     const maxBytes = starts.includes(next) ? SHORT_SEARCH_BYTES : SEARCH_BYTES;
 
-    for (let bytes = 0; bytes < maxBytes && next < state.highWatermark; ) {
+    for (let bytes = 0; bytes < maxBytes && next < state.highWatermark;) {
       const answer = await this.#reader
         .readPinned(next, READ_BYTES)
         .catch((thrown: unknown) => this.#unlessGone(thrown, next));

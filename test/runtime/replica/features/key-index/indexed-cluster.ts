@@ -97,7 +97,7 @@ export class IndexedCluster extends SmallCluster {
     const reader = this.reader(node, key);
     const { highWatermark, logStartOffset } = node.defaultLog.status();
     const offsets: number[] = [];
-    for (let from = logStartOffset; from < highWatermark; ) {
+    for (let from = logStartOffset; from < highWatermark;) {
       const page = await this.result(reader.page(from, 1000));
       if (page === undefined) await this.indexed();
       offsets.push(...(page?.frames ?? []).flatMap(frameRecords).map(({ offset }) => offset));

@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../../../../src/common/brand.ts";
 import { seededRandom } from "../../../../../src/common/ports.ts";
-import { deferred } from "../../../../../src/common/promises.ts";
 import { Rescue } from "../../../../../src/offline/rescue/rescue.ts";
 import { SimDisk } from "../../../../../src/sim/disk/index.ts";
 import type { BackupSource } from "../../../../../src/storage/backup/copy-log.ts";
@@ -69,7 +68,7 @@ describe("a first remote segment that has no records and whose object is gone", 
 it("gives up the upload of a segment that is deleted before its object is named", async () => {
   const cluster = new RemoteCluster(1, { remoteStorageEnable: true }, { nodes: 1 });
   const store = cluster.store.forNode("n1");
-  const released = deferred<void>();
+  const released = Promise.withResolvers<void>();
   let [holds, isHeld] = [false, false];
   const get: RemoteStore["get"] = async (...call) => {
     isHeld = holds;

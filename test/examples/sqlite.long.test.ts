@@ -1,5 +1,3 @@
-// This file is outside test/examples, because `.ci/run` gives that folder Node 20.
-import { spawnSync } from "node:child_process";
 import { readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -10,8 +8,6 @@ import { Dialogue } from "../support/dialogue.ts";
 import { eventually } from "../support/until.ts";
 
 const PROGRAM = join(import.meta.dirname, "../../docs/examples/12-sqlite.mjs");
-const hasSqlite =
-  spawnSync(process.execPath, ["-e", "require('node:sqlite').backup.name"]).status === 0;
 
 /** Writes the example as a release with another digest and no `stateVersion` had it. */
 async function writeEarlierProgram(path: string): Promise<void> {
@@ -24,19 +20,6 @@ async function writeEarlierProgram(path: string): Promise<void> {
 }
 
 describe("The example of a SQLite database", () => {
-  // In CI, a Node without SQLite fails the real test, so that the test cannot drop out unnoticed.
-  // oxlint-disable-next-line vitest/no-conditional-tests -- Each version of Node gets one test.
-  if (!hasSqlite && process.env["CI"] !== "true") {
-    it("says that it needs a newer Node", () => {
-      console.warn(
-        "This Node cannot replicate SQLite: run `.ci/with-node 24 npx vitest run test/sqlite`",
-      );
-      const { stderr } = spawnSync(process.execPath, [PROGRAM], { encoding: "utf8" });
-      expect(stderr).toContain(`this program needs Node 24, not ${process.version}`);
-    });
-    return;
-  }
-
   it("applies no record twice after a kill, restores a database, and finds lost rows", async () => {
     const cluster = await ProcessCluster.create();
     const folderOf = (id: string) => `${cluster.node(id).configPath}.notes`;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseScenario } from "../src/chaos/scenario.ts";
 import { describeLine, parseLogLine } from "../src/server/log-line.ts";
@@ -184,9 +184,9 @@ describe("Input that could be costly", () => {
 });
 
 describe("The members of a JSON object", () => {
-  it("are those that JSON.parse finds, with any spacing", () => {
+  it("are those that JSON.parse finds, with any spacing", async () => {
     const objects = fc.dictionary(fc.string(), fc.jsonValue());
-    fc.assert(
+    await fc.assert(
       fc.property(objects, fc.constantFrom("", "\t", " \r"), (object, space) => {
         const members = [...membersOf(JSON.stringify(object, undefined, space))];
         expect(

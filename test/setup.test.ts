@@ -2,11 +2,11 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { contextsPath } from "../src/cli/connection/contexts.ts";
 import { isolate } from "./support/environment.ts";
-import { MAX_SHRINK_RUNS } from "./support/property-settings.ts";
+import { detailsOf, MAX_SHRINK_RUNS } from "./support/property-settings.ts";
 import { SEED } from "./support/seed.ts";
 
 function newFolder(): string {
@@ -51,10 +51,11 @@ describe("the environment of a test", () => {
 });
 
 describe("a property test", () => {
-  it("uses the common seed, and makes all its runs while none fails", () => {
+  it("uses the common seed, and makes all its runs while none fails", async () => {
     const numRuns = 2 * MAX_SHRINK_RUNS;
     const property = fc.property(fc.nat(), (number) => fc.pre(number % 2 === 0));
-    expect(fc.check(property, { numRuns })).toMatchObject({ seed: SEED, numRuns, failed: false });
+    const details = await detailsOf(property, { numRuns });
+    expect(details).toMatchObject({ seed: SEED, numRuns, failed: false });
   });
 
   it.each(["synchronous", "asynchronous"])("fails after bounded shrinking, if %s", async (kind) => {
@@ -64,12 +65,10 @@ describe("a property test", () => {
       runs++;
       return new Set(drawn).size < 100;
     };
-    const { failed, counterexample } = await (kind === "synchronous"
-      ? fc.check(fc.property(numbers, holds), { seed: 1 })
-      : fc.check(
-          fc.asyncProperty(numbers, (drawn) => Promise.resolve(holds(drawn))),
-          { seed: 1 },
-        ));
+    const property = fc.property(numbers, (drawn) =>
+      kind === "synchronous" ? holds(drawn) : Promise.resolve(holds(drawn)),
+    );
+    const { failed, counterexample } = await detailsOf(property, { seed: 1 });
     expect({ failed, runs }).toEqual({ failed: true, runs: 1 + MAX_SHRINK_RUNS });
     expect(holds(counterexample?.[0] ?? [])).toBe(false);
   });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { it } from "vitest";
 import {
   anySchedule,
@@ -11,11 +11,11 @@ import {
 it.each([
   [1, 20],
   [2, 100],
-])("random schedules of the core, part %i", (seed, numRuns) => {
+])("random schedules of the core, part %i", async (seed, numRuns) => {
   for (const schedules of [anySchedule, anyScheduleWithCorruption, anyScheduleWithTrims]) {
     const property = fc.property(schedules, ({ moves, seed: timeouts }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed: timeouts });
     });
-    fc.assert(property, { seed, numRuns, endOnFailure: true });
+    await fc.assert(property, { seed, numRuns, endOnFailure: true });
   }
 });

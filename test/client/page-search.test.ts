@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it } from "vitest";
 import { newestRecords } from "../../src/client/reading/page-search.ts";
 import { LogError } from "../../src/common/errors.ts";
@@ -37,7 +37,7 @@ async function search(given: number[], end: number, count: number, changes = [])
 }
 
 it("finds the newest records across any gaps, with at most 60 reads", async () => {
-  const property = fc.asyncProperty(OFFSETS, fc.nat(), fc.nat(50), async (offsets, at, count) => {
+  const property = fc.property(OFFSETS, fc.nat(), fc.nat(50), async (offsets, at, count) => {
     const end = (offsets[at % (offsets.length + 1)] ?? 20_000_000) + (at % 2);
 
     const { page, reads } = await search(offsets, end, count);
@@ -52,7 +52,7 @@ it("finds the newest records across any gaps, with at most 60 reads", async () =
 
 it("skips no record that outlives the search, whatever is removed meanwhile", async () => {
   const counts = fc.integer({ min: 1, max: 50 });
-  const property = fc.asyncProperty(OFFSETS, counts, CHANGES, async (offsets, count, changes) => {
+  const property = fc.property(OFFSETS, counts, CHANGES, async (offsets, count, changes) => {
     const { left, page } = await search(offsets, 20_000_000, count, changes);
 
     const oldest = page.length === count ? page.at(-1) : 0;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { StreamedCalls } from "../../src/client/reading/streamed-calls.ts";
 import type { Log } from "../../src/index.ts";
@@ -25,7 +25,7 @@ describe("A walk through all pages", () => {
   });
 
   it("has no record twice and misses none, beside appends, deletions and elections", async () => {
-    const property = fc.asyncProperty(WALK, async (walk) => {
+    const property = fc.property(WALK, async (walk) => {
       const { batches, changes, consistency, count, isCompacted, seed } = walk;
       const settings = { cleanupPolicy: isCompacted ? "compact" : "delete" } as const;
       await using cluster = await createTestCluster(3, { seed, settings });

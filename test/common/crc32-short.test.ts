@@ -1,13 +1,13 @@
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { crc32Short } from "../../src/common/crc32.ts";
 import { viewOf } from "../../src/common/frame.ts";
 
 describe("crc32Short", () => {
-  it("returns the checksum of zlib for every length, position and seed", () => {
+  it("returns the checksum of zlib for every length, position and seed", async () => {
     const seed = fc.integer({ min: 0, max: 0xffff_ffff });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), fc.nat(120), seed, (bytes, cut, start) => {
         const at = Math.min(cut, bytes.length);
         const length = bytes.length - at;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import * as present from "../../src/index.ts";
@@ -15,13 +15,13 @@ const KINDS = ["plain", "trimmed", "compacted", "compressed"] as const;
 const KEYS = 50;
 const BATCH = 7;
 
-const DRAWN = fc.sample(
+const DRAWN = await fc.sample(
   fc.record({
     signal: fc.constantFrom("SIGTERM", "SIGKILL"),
     batches: fc.integer({ min: 10, max: 150 }),
     delayMs: fc.nat(30),
   }),
-  { seed: SEED, numRuns: rounds(KINDS.length), unbiased: true },
+  { seed: SEED, numRuns: rounds(KINDS.length), plugins: [fc.unbiased()] },
 );
 const RUNS = DRAWN.map((run, at) => ({ ...run, kind: KINDS[at % KINDS.length] }));
 

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { JsonObjects } from "../../src/input/json-objects.ts";
 import { ObjectSplitter } from "../../src/input/object-splitter.ts";
@@ -17,7 +17,7 @@ function split(input: string | Buffer, chunkBytes = 1 << 16): string[] {
 }
 
 describe("The splitter of objects", () => {
-  it("finds the same bytes in every layout, wherever the chunks end", () => {
+  it("finds the same bytes in every layout, wherever the chunks end", async () => {
     const object = fc
       .tuple(fc.dictionary(fc.string(), fc.jsonValue()), fc.nat(2))
       .map(([fields, indent]) => JSON.stringify(fields, undefined, indent));
@@ -25,7 +25,7 @@ describe("The splitter of objects", () => {
       const layouts = [all.join(""), all.join("\r\n\uFEFF"), `\uFEFF[ ${all.join(" ,\n")} ]\n[]`];
       for (const layout of layouts) expect(split(layout, size)).toEqual(all);
     });
-    fc.assert(property, { seed: 1, numRuns: 50 });
+    await fc.assert(property, { seed: 1, numRuns: 50 });
   });
 
   it.each([

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LineSplitter } from "../../src/input/line-splitter.ts";
 
@@ -20,8 +20,8 @@ const chunked = fc
   });
 
 describe("lines", () => {
-  it("do not depend on the chunks, and equal the input when they are joined", () => {
-    fc.assert(
+  it("do not depend on the chunks, and equal the input when they are joined", async () => {
+    await fc.assert(
       fc.property(chunked, (chunks) => {
         const whole = Buffer.concat(chunks);
         const lines = linesOf(chunks);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Coordinator, GROUP_LIMITS, TAKEOVER_MS } from "../../src/kafka/groups/coordinator.ts";
 import type {
@@ -397,7 +397,7 @@ function play(actions: typeof schedule extends fc.Arbitrary<infer T> ? T : never
 }
 
 describe("Kafka groups whose members come, go and hang", () => {
-  it("settle with all members in one generation, once these behave", () => {
+  it("settle with all members in one generation, once these behave", async () => {
     const settles = fc.property(schedule, (actions) => {
       const { bench, consumers, groups } = play(actions);
       for (let ms = 0; ms < 3 * SESSION_MS; ms += 1000) {
@@ -407,15 +407,15 @@ describe("Kafka groups whose members come, go and hang", () => {
       expect(["g", "h"].map((name) => groups.get(name)?.members.size)).toEqual([3, 2]);
       expect(consumers.every((one) => one.works && one.mayCommit())).toBe(true);
     });
-    fc.assert(settles, { numRuns: rounds(150) });
+    await fc.assert(settles, { numRuns: rounds(150) });
   });
 
-  it("answer every request and keep nothing, once all members are silent", () => {
+  it("answer every request and keep nothing, once all members are silent", async () => {
     const empties = fc.property(schedule, (actions) => {
       const { bench, groups } = play(actions);
       bench.wait(3 * SESSION_MS);
       expect([bench.open.size, groups.size, bench.coordinator.wakeMs]).toEqual([0, 0, Infinity]);
     });
-    fc.assert(empties, { numRuns: rounds(150) });
+    await fc.assert(empties, { numRuns: rounds(150) });
   });
 });

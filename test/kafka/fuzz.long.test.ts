@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { KafkaError } from "../../src/kafka/errors.ts";
@@ -52,7 +52,7 @@ describe.each(ROUTES.map(({ api }) => api))("the tables of $name", (api) => {
       return { table, version, value, bytes };
     });
 
-  it("read what they wrote, and refuse it without its last byte", () => {
+  it("read what they wrote, and refuse it without its last byte", async () => {
     const property = fc.property(message, ({ table, version, value, bytes }) => {
       const reader = inVersion(new Reader(bytes), version);
       expect(table.read(reader, version)).toEqual(value);
@@ -60,14 +60,14 @@ describe.each(ROUTES.map(({ api }) => api))("the tables of $name", (api) => {
       const cut = inVersion(new Reader(bytes.subarray(0, -1)), version);
       if (bytes.length > 0) expect(() => table.read(cut, version)).toThrow(KafkaError);
     });
-    fc.assert(property, { numRuns: rounds(30) });
+    await fc.assert(property, { numRuns: rounds(30) });
   });
 
-  it("read or refuse a message, whatever bytes are changed", () => {
+  it("read or refuse a message, whatever bytes are changed", async () => {
     const property = fc.property(message, mutation, ({ table, version, bytes }, mutate) => {
       unlessRefused(() => table.read(inVersion(new Reader(mutate(bytes)), version), version));
     });
-    fc.assert(property, { numRuns: rounds(100) });
+    await fc.assert(property, { numRuns: rounds(100) });
   });
 });
 
@@ -100,25 +100,25 @@ describe("a batch", () => {
   const textOf = (records: readonly BatchRecord[]): string =>
     JSON.stringify(records, (_, value) => (value === NULL_HEADER_VALUE ? null : value));
 
-  it("is read as it was written", () => {
+  it("is read as it was written", async () => {
     const property = fc.property(fc.array(batch, { maxLength: 3 }), (batches) => {
       expect(readBatches(writeBatches(batches))).toEqual(batches);
     });
-    fc.assert(property, { numRuns: rounds(50) });
+    await fc.assert(property, { numRuns: rounds(50) });
   });
 
-  it("is refused, or keeps its records in Balsa's format, whatever bytes are changed", () => {
+  it("is refused, or keeps its records in Balsa's format, whatever bytes are changed", async () => {
     const property = fc.property(batch, mutation, (original, mutate) => {
       const changed = withChecksum(mutate(writeBatches([original])));
       for (const { records } of unlessRefused(() => readBatches(changed)) ?? []) {
         expect(textOf(decodeRecordBatch(encodeRecordBatch(records)))).toBe(textOf(records));
       }
     });
-    fc.assert(property, { numRuns: rounds(500) });
+    await fc.assert(property, { numRuns: rounds(500) });
   });
 });
 
-it("finds the same messages, wherever their bytes are cut", () => {
+it("finds the same messages, wherever their bytes are cut", async () => {
   const sizes = fc.array(fc.oneof(fc.nat(5), fc.nat(20_000)), { minLength: 1 });
   const property = fc.property(sizes, sizes, (lengths, cuts) => {
     const messages = lengths.map((length, at) => Buffer.alloc(length, `message ${at}`));
@@ -134,7 +134,7 @@ it("finds the same messages, wherever their bytes are cut", () => {
     expect(found).toEqual(messages.map(String));
     expect(splitter.bytes).toBe(0);
   });
-  fc.assert(property, { numRuns: rounds(100) });
+  await fc.assert(property, { numRuns: rounds(100) });
 });
 
 describe("a node that gets random requests", () => {
@@ -158,7 +158,7 @@ describe("a node that gets random requests", () => {
     const termOf = () => cluster.host(leader).node?.defaultLog.status().raft?.currentTerm;
     const term = termOf();
     const random = seededRandom(SEED);
-    const mutations = fc.sample(mutation, rounds(4) * CALLS.length);
+    const mutations = await fc.sample(mutation, rounds(4) * CALLS.length);
 
     for (const [round, mutate] of mutations.entries()) {
       const { api, version } = CALLS[round % CALLS.length] as (typeof CALLS)[number];

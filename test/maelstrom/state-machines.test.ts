@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import {
@@ -42,8 +42,8 @@ describe("a command as a record", () => {
 });
 
 describe("canonical JSON", () => {
-  it("is equal for equal values with keys in another order", () => {
-    fc.assert(
+  it("is equal for equal values with keys in another order", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const turned = JSON.parse(JSON.stringify(value), (_, inner: unknown) =>
           typeof inner === "object" && inner !== null && !Array.isArray(inner)

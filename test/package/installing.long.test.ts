@@ -30,7 +30,7 @@ const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "balsa-installing-"));
 const clone = join(folder, "clone");
 const QUICKLY = ["--prefer-offline", "--no-audit", "--no-fund"];
-/** CI follows the README with the newest npm, and installs from git with the npm that Node brings. */
+/** CI follows the README with the newest npm, and installs from git with Node's own. */
 const NPM = process.env["CI"] === "true" ? join(ROOT, ".ci/newest-npm") : "npm";
 const hasEngine = await engineAnswers();
 /** With these flags, `unshare` makes a network that has only a loopback, which is down. */

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { seededRandom } from "../../src/common/ports.ts";
 import { type Effect, Raft, type RaftEvent } from "../../src/raft/index.ts";
@@ -18,11 +18,11 @@ function outputOf(seed: number, moves: Parameters<typeof playSchedule>[1]): stri
 }
 
 describe("the core", () => {
-  it("answers the same events with the same effects, to the byte", () => {
+  it("answers the same events with the same effects, to the byte", async () => {
     const property = fc.property(anySchedule, ({ moves, seed }) => {
       expect(outputOf(seed, moves)).toBe(outputOf(seed, moves));
     });
-    fc.assert(property, { numRuns: rounds(10) });
+    await fc.assert(property, { numRuns: rounds(10) });
   });
 
   it("behaves differently with another seed", () => {

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { RaftLog, previous } from "../../src/raft/log.ts";
@@ -153,7 +153,7 @@ describe("a log view", () => {
     expect(log).toMatchObject({ firstFaulty: undefined, durableIndex: 7, lastTerm: 3 });
   });
 
-  it("agrees with a plain list of terms after any sequence of changes", () => {
+  it("agrees with a plain list of terms after any sequence of changes", async () => {
     const step = fc.tuple(fc.integer({ min: 0, max: 5 }), fc.nat(20), fc.nat(20));
     const property = fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const log = logOf([]);
@@ -191,7 +191,7 @@ describe("a log view", () => {
       agree(log, naive);
     });
 
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 });
 

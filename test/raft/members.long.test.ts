@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { seededRandom } from "../../src/common/ports.ts";
@@ -32,7 +32,7 @@ function overlap(some: Membership, others: Membership): boolean {
 }
 
 describe("a change of the members", () => {
-  it("goes through configurations whose majorities overlap, for any voters", () => {
+  it("goes through configurations whose majorities overlap, for any voters", async () => {
     const property = fc.property(anyVoters, anyVoters, (before, after) => {
       const present = { voters: before };
       const joint = changeTo(present, { voters: after });
@@ -45,15 +45,15 @@ describe("a change of the members", () => {
       ]).toEqual([true, true]);
     });
 
-    fc.assert(property);
+    await fc.assert(property);
   });
 
-  it("never goes from one set of voters to another in one step", () => {
+  it("never goes from one set of voters to another in one step", async () => {
     const property = fc.property(anyVoters, anyVoters, (before, after) => {
       fc.pre(before.join() !== after.join());
       expect(follows({ voters: before }, { voters: after })).toBe(false);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it.each<[string, Membership]>([
@@ -125,18 +125,18 @@ describe("any schedule in which the members change", () => {
     ["five founders", IDS, byTier(20, 40)],
   ])(
     "keeps the properties of Figure 3, and then recovers, with %s",
-    (_count, founders, numRuns) => {
+    async (_count, founders, numRuns) => {
       const property = fc.property(anyScheduleWithChanges, ({ moves, seed }) => {
         playSchedule(IDS, moves, { seed, founders });
       });
-      fc.assert(property, { numRuns: rounds(numRuns) });
+      await fc.assert(property, { numRuns: rounds(numRuns) });
     },
   );
 
   it.each([
     ["one founder of three nodes", 1, 3],
     ["three founders of five nodes", 3, 5],
-  ])("stays safe among corrupt entries and new disks, with %s", (_what, voters, nodes) => {
+  ])("stays safe among corrupt entries and new disks, with %s", async (_what, voters, nodes) => {
     let repairsWithPast = 0;
     const property = fc.property(anyScheduleWithLosses, ({ moves, seed }) => {
       playSchedule(IDS.slice(0, nodes), moves, {
@@ -150,12 +150,12 @@ describe("any schedule in which the members change", () => {
       });
     });
 
-    fc.assert(property, { numRuns: rounds(byTier(50, 100)) });
+    await fc.assert(property, { numRuns: rounds(byTier(50, 100)) });
 
     expect(repairsWithPast).toBeGreaterThan(0);
   });
 
-  it("completes many changes, and refuses some", () => {
+  it("completes many changes, and refuses some", async () => {
     const seen = { changed: 0, joint: 0, refused: 0, truncated: 0 };
     const property = fc.property(anyScheduleWithChanges, ({ moves, seed }) => {
       playSchedule(IDS, moves, {
@@ -181,7 +181,7 @@ describe("any schedule in which the members change", () => {
     });
 
     const numRuns = byTier(50, 200);
-    fc.assert(property, { numRuns, seed: 1 });
+    await fc.assert(property, { numRuns, seed: 1 });
 
     expect(seen.changed).toBeGreaterThan(5 * numRuns);
     expect(seen.joint).toBeGreaterThan(1.5 * numRuns);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Edit } from "../../scripts/mutants/mutant.ts";
 import {
@@ -22,6 +22,7 @@ import {
   votesBeforeTheyAreStored,
 } from "./support/planted-bugs.ts";
 import { plantedCore, playScenario } from "./support/planted-core.ts";
+import { detailsOf } from "../support/property-settings.ts";
 
 /** These schedules have shown the bugs before. They come first, which saves hundreds of runs. */
 const GOOD_SCHEDULES = [0, 1, 2, 3, 8, 11, 28, 63, 74, 79, 112, 136, 702, 839, 842];
@@ -145,9 +146,11 @@ async function findingOf(
   const property = fc.property(schedules, ({ moves, seed }) => {
     playSchedule(ids, moves, { seed, founders, RaftClass, checked });
   });
-  const errorIn = (first: number, numRuns: number) =>
-    fc.check(property, { seed: 7, path: String(first), numRuns, endOnFailure: true }).errorInstance;
+  const errorIn = async (first: number, numRuns: number) => {
+    const parameters = { seed: 7, path: String(first), numRuns, endOnFailure: true };
+    return (await detailsOf(property, parameters)).errorInstance;
+  };
   let error: unknown;
-  for (const good of GOOD_SCHEDULES) error ??= errorIn(good, 1);
-  return String(error ?? errorIn(0, 10_000));
+  for (const good of GOOD_SCHEDULES) error ??= await errorIn(good, 1);
+  return String(error ?? (await errorIn(0, 10_000)));
 }

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Effect, RaftEvent } from "../../src/raft/index.ts";
 import { byTier, rounds } from "../support/seed.ts";
@@ -41,21 +41,24 @@ describe("any schedule of messages, syncs, crashes, cut links, corruption and fu
     ["five", ["n1", "n2", "n3", "n4", "n5"], byTier(50, 150)],
     ["two", ["n1", "n2"], byTier(80, 200)],
     ["one", ["n1"], 100],
-  ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
-    const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
-      playSchedule(ids, moves, { seed });
-    });
-    fc.assert(property, { numRuns: rounds(numRuns) });
-  });
+  ])(
+    "keeps the properties of Figure 3, and then recovers, on %s nodes",
+    async (_count, ids, numRuns) => {
+      const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
+        playSchedule(ids, moves, { seed });
+      });
+      await fc.assert(property, { numRuns: rounds(numRuns) });
+    },
+  );
 
-  it("causes every rare event often enough", () => {
+  it("causes every rare event often enough", async () => {
     const census = new Census();
     const property = fc.property(anyScheduleWithCorruption, ({ moves, seed }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
     });
 
     // The counts need a known seed. It is not the common one, whose schedules ran above.
-    fc.assert(property, { numRuns: 300, seed: 2 });
+    await fc.assert(property, { numRuns: 300, seed: 2 });
 
     const rarest = {
       truncateSuffix: 10,
@@ -88,21 +91,24 @@ describe("any schedule in which logs are truncated as well", () => {
     ["five", ["n1", "n2", "n3", "n4", "n5"], byTier(40, 100)],
     ["two", ["n1", "n2"], byTier(80, 200)],
     ["one", ["n1"], 100],
-  ])("keeps the properties of Figure 3, and then recovers, on %s nodes", (_count, ids, numRuns) => {
-    const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
-      playSchedule(ids, moves, { seed });
-    });
-    fc.assert(property, { numRuns: rounds(numRuns) });
-  });
+  ])(
+    "keeps the properties of Figure 3, and then recovers, on %s nodes",
+    async (_count, ids, numRuns) => {
+      const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
+        playSchedule(ids, moves, { seed });
+      });
+      await fc.assert(property, { numRuns: rounds(numRuns) });
+    },
+  );
 
-  it("causes every rare event often enough", () => {
+  it("causes every rare event often enough", async () => {
     const census = new Census();
     const property = fc.property(anyScheduleWithTrims, ({ moves, seed }) => {
       playSchedule(["n1", "n2", "n3"], moves, { seed, onStep: census.onStep });
     });
 
     // The counts need a known seed. It is not the common one, whose schedules ran above.
-    fc.assert(property, { numRuns: 300, seed: 2 });
+    await fc.assert(property, { numRuns: 300, seed: 2 });
 
     const least = {
       prefixTruncated: 1_000,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SEED } from "./seed.ts";
 
 /** Without a limit, shrinking a failed schedule takes many minutes. */
@@ -14,13 +14,24 @@ const boundedShrinking: fc.Plugin<unknown> = () => {
   };
 
   return {
-    decorateRun: (run) => (value) => {
+    decorateRun: (run) => (value, context) => {
       if (runsLeft-- === 0) return new fc.PreconditionFailure(true);
-      const outcome = run(value);
+      const outcome = run(value, context);
       return outcome instanceof Promise ? outcome.then(note) : note(outcome);
     },
   };
 };
+
+/** Runs a property, and returns how that went instead of throwing. */
+export async function detailsOf<Values>(
+  property: fc.Property<Values>,
+  parameters: fc.Parameters<Values>,
+): Promise<fc.RunDetails<Values>> {
+  const { promise, resolve } = Promise.withResolvers<fc.RunDetails<Values>>();
+  const plugins = [() => ({ onAllRunsComplete: resolve })];
+  await fc.assert(property, { ...parameters, noDefaultPlugins: true, plugins });
+  return promise;
+}
 
 fc.configureGlobal({ seed: SEED });
 fc.installGlobalPlugin(boundedShrinking);

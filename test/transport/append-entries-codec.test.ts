@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../src/common/brand.ts";
 import { MAX_RECEIVED_NUMBER } from "../../src/common/limits.ts";
@@ -27,10 +27,10 @@ const anyMessage: fc.Arbitrary<AppendEntries> = fc.record({
 });
 
 describe("an encoded AppendEntries", () => {
-  it("has the bytes of protobufjs", () => {
+  it("has the bytes of protobufjs", async () => {
     const { requestSerialize } = raftService().AppendEntries;
 
-    fc.assert(
+    await fc.assert(
       fc.property(
         anyMessage,
         chunks,
@@ -59,9 +59,9 @@ describe("an encoded AppendEntries", () => {
     );
   });
 
-  it("is decoded without copying its frames", () => {
+  it("is decoded without copying its frames", async () => {
     const { requestDeserialize } = raftService().AppendEntries;
-    fc.assert(
+    await fc.assert(
       fc.property(
         anyMessage,
         chunks,

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { offsetText } from "../../src/view/numbers.ts";
 import { localTimeText } from "../../src/view/page/local-time.ts";
@@ -20,12 +20,12 @@ describe("a value on the page", () => {
 }`);
   });
 
-  it("is indented as JSON.stringify indents it", () => {
+  it("is indented as JSON.stringify indents it", async () => {
     const same = fc.property(fc.jsonValue(), (value) => {
       const { text } = indentedJson(JSON.stringify(value), Number.POSITIVE_INFINITY);
       expect(text).toBe(visible(JSON.stringify(value, undefined, 2)));
     });
-    fc.assert(same, { seed: 1 });
+    await fc.assert(same, { seed: 1 });
   });
 
   it("shows control characters and direction marks by their numbers", () => {

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from "node:http2";
 import { Metadata, type MethodDefinition, status } from "@grpc/grpc-js";
 import { fromJSON } from "@grpc/proto-loader";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, LogError } from "../../src/common/errors.ts";
 import { STATUS_OF_CODE } from "../../src/wire/error-fields.ts";
@@ -63,9 +63,9 @@ describe("a LogError", () => {
     });
   });
 
-  it("can be sent with any characters in its message", () => {
+  it("can be sent with any characters in its message", async () => {
     const anything = fc.string({ unit: "binary", maxLength: 3000 });
-    fc.assert(
+    await fc.assert(
       fc.property(anything, anything, (message, hint) => {
         const sent = toStatus(new LogError("UNAVAILABLE", `${message}\uD800`, { hint }));
         const back = fromStatus(throughTheWire(sent), true);
@@ -240,8 +240,8 @@ describe("a status without Balsa's metadata", () => {
     });
   });
 
-  it("becomes a LogError, whatever it contains", () => {
-    fc.assert(
+  it("becomes a LogError, whatever it contains", async () => {
+    await fc.assert(
       fc.property(
         fc.record({ code: fc.anything(), details: fc.anything(), metadata: fc.anything() }),
         (failed) => {

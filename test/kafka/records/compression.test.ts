@@ -1,5 +1,5 @@
 import zlib from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { KafkaError } from "../../../src/kafka/errors.ts";
 import type { Codec } from "../../../src/kafka/records/batches.ts";
@@ -31,7 +31,7 @@ async function outcome(codec: Codec, bytes: Uint8Array, limit = LIMIT): Promise<
 
 describe.each(COMPRESSORS)("$name", ({ codec, compress }) => {
   it("returns what was compressed, and refuses it if the limit is one byte less", async () => {
-    const property = fc.asyncProperty(content, async (bytes) => {
+    const property = fc.property(content, async (bytes) => {
       const compressed = compress(bytes);
       expect(await outcome(codec, compressed, bytes.length)).toBe(bytes.toString("latin1"));
       if (bytes.length > 0) {
@@ -42,7 +42,7 @@ describe.each(COMPRESSORS)("$name", ({ codec, compress }) => {
   });
 
   it("stays within the limit or refuses, whatever bytes are changed", async () => {
-    const property = fc.asyncProperty(content, mutation, async (bytes, mutate) => {
+    const property = fc.property(content, mutation, async (bytes, mutate) => {
       const result = await outcome(codec, mutate(compress(bytes)), 4096);
       expect(result.length).toBeLessThanOrEqual(4096);
     });

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { type Capacity, MAX_UPLOAD_BYTES } from "../../../src/service/http/capacity.ts";
 import { HEARTBEAT_MS } from "../../../src/service/http/output.ts";
@@ -56,7 +56,7 @@ it("frees all places of the HTTP port after any mix of callers has left", async 
   const { leader, scheduler, send } = await serve(160);
   const admit = vi.spyOn(leader.connections, "admit");
 
-  const property = fc.asyncProperty(mixes, async (visits) => {
+  const property = fc.property(mixes, async (visits) => {
     admit.mockClear();
     const callers = visits.map(() => send(""));
     await until(() => admit.mock.calls.length === visits.length);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { HISTORY_CHECKS, judge } from "../../../src/sim/checkers/index.ts";
 import { rounds } from "../../support/seed.ts";
@@ -9,7 +9,7 @@ import { smallHistories } from "./support/small-histories.ts";
 const CASES = Number(process.env["CASES"] ?? rounds(12_000));
 
 describe("the history checks", () => {
-  it(`find something exactly where a search of all orders finds no way (${CASES} runs)`, () => {
+  it(`find something exactly where a search of all orders finds no way (${CASES} runs)`, async () => {
     const verdicts = { explained: 0, impossible: 0, byRealTimeAlone: 0 };
     const property = fc.property(smallHistories, (run) => {
       const { violations } = judge(run, HISTORY_CHECKS);
@@ -19,7 +19,7 @@ describe("the history checks", () => {
       if (checks.size === 1 && checks.has("K6 real time")) verdicts.byRealTimeAlone++;
       expect({ found: violations.length > 0, violations }).toMatchObject({ found: !explained });
     });
-    fc.assert(property, { numRuns: CASES });
+    await fc.assert(property, { numRuns: CASES });
     // The cases must cover both verdicts often enough, and also the real-time rule on its own.
     expect(verdicts.explained).toBeGreaterThan(CASES / 8);
     expect(verdicts.impossible).toBeGreaterThan(CASES / 8);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseTermRuns } from "../../../src/runtime/observers/tracer.ts";
 import { NodeLog, UNTRACED } from "../../../src/sim/checkers/cluster-logs.ts";
@@ -39,7 +39,7 @@ describe("a node's log from its trace", () => {
     expect(log.termAt(2)).toBeUndefined();
   });
 
-  it("equals a plain list of terms after any appends and truncations", () => {
+  it("equals a plain list of terms after any appends and truncations", async () => {
     const step = fc.record({
       cut: fc.boolean(),
       at: fc.integer({ min: 1, max: 12 }),
@@ -47,7 +47,7 @@ describe("a node's log from its trace", () => {
       term: fc.integer({ min: 1, max: 3 }),
     });
 
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
         const log = new NodeLog();
         let plain: number[] = [];

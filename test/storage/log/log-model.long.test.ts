@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { LogIndex, Offset } from "../../../src/common/brand.ts";
 import { assert } from "../../../src/common/assert.ts";
@@ -127,7 +127,7 @@ async function run(steps: readonly Step[]): Promise<void> {
 
 describe("a log after random operations", () => {
   it("holds the same entries as an array", async () => {
-    await fc.assert(fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 25 }), run), {
+    await fc.assert(fc.property(fc.array(step, { minLength: 1, maxLength: 25 }), run), {
       numRuns: 150,
     });
   });

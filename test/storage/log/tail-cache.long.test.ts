@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../../src/common/brand.ts";
 import { type Frame, FrameBlock } from "../../../src/common/frame.ts";
@@ -107,8 +107,8 @@ function run(steps: readonly Step[]): void {
 }
 
 describe("the cache of recent frames", () => {
-  it("returns the same frames as an array, and never changes them later", () => {
-    fc.assert(fc.property(fc.array(step, { maxLength: 40 }), run), { numRuns: 300 });
+  it("returns the same frames as an array, and never changes them later", async () => {
+    await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), run), { numRuns: 300 });
   });
 
   it("keeps an unwritten frame that replaces a written one when it gives up its memory", () => {

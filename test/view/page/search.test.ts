@@ -9,7 +9,10 @@ function searchByHand(before?: number) {
   const search = new Search(
     { table: "records", node: "n1", text: "a", before },
     (query) => {
-      const step = { ...deferred<RecordsPicture>(), from: query.before ?? query.from ?? 0 };
+      const step = {
+        ...Promise.withResolvers<RecordsPicture>(),
+        from: query.before ?? query.from ?? 0,
+      };
       steps.push(step);
       return step.promise;
     },

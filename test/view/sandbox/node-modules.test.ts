@@ -1,6 +1,6 @@
 import * as nodeCrypto from "node:crypto";
 import * as nodeZlib from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as crypto from "../../../src/view/sandbox/node/crypto.ts";
 import * as zlib from "../../../src/view/sandbox/node/zlib.ts";
@@ -9,8 +9,8 @@ import * as zlib from "../../../src/view/sandbox/node/zlib.ts";
 describe("the browser's replacements for Node's modules", () => {
   const bytes = fc.uint8Array({ maxLength: 2000, size: "max" });
 
-  it("compute the same CRC-32, also when they continue one", () => {
-    fc.assert(
+  it("compute the same CRC-32, also when they continue one", async () => {
+    await fc.assert(
       fc.property(bytes, fc.nat(0xffff_ffff), (data, seed) => {
         expect(zlib.crc32(data)).toBe(nodeZlib.crc32(data));
         // Some versions of Node wrongly forget the seed if the input is empty.
@@ -20,8 +20,8 @@ describe("the browser's replacements for Node's modules", () => {
     );
   });
 
-  it("compute the same SHA-256 of several pieces, and continue after a copy", () => {
-    fc.assert(
+  it("compute the same SHA-256 of several pieces, and continue after a copy", async () => {
+    await fc.assert(
       fc.property(fc.array(bytes, { maxLength: 4 }), (pieces) => {
         const ours = crypto.createHash("sha256");
         const theirs = nodeCrypto.createHash("sha256");
@@ -35,9 +35,9 @@ describe("the browser's replacements for Node's modules", () => {
     );
   });
 
-  it("compress to the same bytes, and read them again", () => {
+  it("compress to the same bytes, and read them again", async () => {
     const text = fc.string({ unit: fc.constantFrom("a", "b", "order "), maxLength: 3000 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, (words) => {
         const data = new TextEncoder().encode(words);
         const deflated = zlib.deflateRawSync(data);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkNumbers } from "../../../src/wire/method.ts";
 
 /** Valid messages with a few bytes changed, cut off or added. */

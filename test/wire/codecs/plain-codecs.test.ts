@@ -1,5 +1,5 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { MAX_RECEIVED_NUMBER } from "../../../src/common/limits.ts";
 import type {
@@ -58,8 +58,8 @@ const response: fc.Arbitrary<AppendStreamResponse> = fc.record({
 });
 
 describe("a plain AppendStream request", () => {
-  it("is encoded to the bytes of protobufjs, and decoded again", () => {
-    fc.assert(
+  it("is encoded to the bytes of protobufjs, and decoded again", async () => {
+    await fc.assert(
       fc.property(request, (message) => {
         const bytes = encodePlainRequest(message);
         expect(bytes?.equals(stock.requestSerialize(message))).toBe(true);
@@ -81,9 +81,9 @@ describe("a plain AppendStream request", () => {
     }
   });
 
-  it("is decoded as protobufjs does, whatever bytes were changed", () => {
+  it("is decoded as protobufjs does, whatever bytes were changed", async () => {
     const encoded = request.map((message) => stock.requestSerialize(message));
-    fc.assert(
+    await fc.assert(
       fc.property(mangled(encoded), (bytes) => {
         const decoded = decodePlainRequest(bytes);
         if (decoded === undefined) return;
@@ -102,8 +102,8 @@ describe("a plain AppendStream request", () => {
 });
 
 describe("a plain AppendStream response", () => {
-  it("is encoded to the bytes of protobufjs, and decoded again", () => {
-    fc.assert(
+  it("is encoded to the bytes of protobufjs, and decoded again", async () => {
+    await fc.assert(
       fc.property(response, (message) => {
         const bytes = encodePlainResponse(message);
         expect(bytes?.equals(stock.responseSerialize(message))).toBe(true);
@@ -125,9 +125,9 @@ describe("a plain AppendStream response", () => {
     }
   });
 
-  it("is decoded as protobufjs does, whatever bytes were changed", () => {
+  it("is decoded as protobufjs does, whatever bytes were changed", async () => {
     const encoded = response.map((message) => stock.responseSerialize(message));
-    fc.assert(
+    await fc.assert(
       fc.property(mangled(encoded), (bytes) => {
         const decoded = decodePlainResponse(bytes);
         if (decoded === undefined) return;
@@ -151,8 +151,8 @@ describe("a plain AppendEntries request", () => {
     logTimeMs: readCounter,
   });
 
-  it("is decoded as protobufjs does", () => {
-    fc.assert(
+  it("is decoded as protobufjs does", async () => {
+    await fc.assert(
       fc.property(message, (sent) => {
         const bytes = stockEntries.requestSerialize(sent);
         expect(decodePlainEntries(bytes)).toEqual({ ...sent, traced: [] });
@@ -160,9 +160,9 @@ describe("a plain AppendEntries request", () => {
     );
   });
 
-  it("is decoded as protobufjs does, whatever bytes were changed", () => {
+  it("is decoded as protobufjs does, whatever bytes were changed", async () => {
     const encoded = message.map((sent) => stockEntries.requestSerialize(sent));
-    fc.assert(
+    await fc.assert(
       fc.property(mangled(encoded), (bytes) => {
         const decoded = decodePlainEntries(bytes);
         if (decoded === undefined) return;
@@ -189,8 +189,8 @@ describe("a plain AppendEntries response", () => {
     readersWait: fc.option(fc.boolean(), { nil: undefined }),
   });
 
-  it("is encoded to the bytes of protobufjs, and decoded again", () => {
-    fc.assert(
+  it("is encoded to the bytes of protobufjs, and decoded again", async () => {
+    await fc.assert(
       fc.property(result, (message) => {
         const bytes = encodePlainResult(message);
         expect(bytes?.equals(stockEntries.responseSerialize(message))).toBe(true);
@@ -199,9 +199,9 @@ describe("a plain AppendEntries response", () => {
     );
   });
 
-  it("is decoded as protobufjs does, whatever bytes were changed", () => {
+  it("is decoded as protobufjs does, whatever bytes were changed", async () => {
     const encoded = result.map((message) => stockEntries.responseSerialize(message));
-    fc.assert(
+    await fc.assert(
       fc.property(mangled(encoded), (bytes) => {
         const decoded = decodePlainResult(bytes);
         if (decoded === undefined) return;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { MAX_RECEIVED_NUMBER } from "../../../src/common/limits.ts";
 import { accept } from "../../../src/wire/call-network.ts";
@@ -78,17 +78,17 @@ const CODECS = [
 describe.each(CODECS)("A plain $name of Work", ({ decode, encode, messages, name }) => {
   const [serialize, deserialize] = [stock[`${name}Serialize`], stock[`${name}Deserialize`]];
 
-  it("is encoded to the bytes of protobufjs, and decoded as protobufjs does", () => {
+  it("is encoded to the bytes of protobufjs, and decoded as protobufjs does", async () => {
     const property = fc.property(messages, (message) => {
       const encoded = encode(message);
       expect(encoded).toEqual(serialize(message));
       expect(decode(encoded)).toEqual(deserialize(encoded));
     });
 
-    fc.assert(property, { seed: SEED, numRuns: rounds(200) });
+    await fc.assert(property, { seed: SEED, numRuns: rounds(200) });
   });
 
-  it("is decoded as protobufjs does, or left to it, whatever bytes were changed", () => {
+  it("is decoded as protobufjs does, or left to it, whatever bytes were changed", async () => {
     let decodedCount = 0;
     const property = fc.property(mangled(messages.map(serialize)), (damaged) => {
       const decoded = decode(damaged);
@@ -97,15 +97,15 @@ describe.each(CODECS)("A plain $name of Work", ({ decode, encode, messages, name
       expect(decoded).toEqual(stockAnswer(deserialize, damaged));
     });
 
-    fc.assert(property, { seed: SEED, numRuns: rounds(2000) });
+    await fc.assert(property, { seed: SEED, numRuns: rounds(2000) });
     expect(decodedCount).toBeGreaterThan(50);
   });
 
-  it("loses no field of the schema, whichever one is set besides the plain ones", () => {
+  it("loses no field of the schema, whichever one is set besides the plain ones", async () => {
     const { Work } = logService();
     const full = samplesOf(LOG_PROTO, "Work")[name];
     const list = name === "request" ? "outcomes" : "jobs";
-    const [plain] = fc.sample(
+    const [plain] = await fc.sample(
       messages.filter((message) => message[list].length > 0),
       { seed: SEED, numRuns: 1 },
     );
@@ -125,13 +125,13 @@ describe.each(CODECS)("A plain $name of Work", ({ decode, encode, messages, name
   });
 });
 
-it("A job with the time of its producer is encoded to the bytes of protobufjs", () => {
+it("A job with the time of its producer is encoded to the bytes of protobufjs", async () => {
   const times = fc.integer({ min: -(2 ** 51), max: 2 ** 51 });
   const property = fc.property(responseWith(times), (message) => {
     expect(encodePlainJobs(message)).toEqual(stock.responseSerialize(message));
   });
 
-  fc.assert(property, { seed: SEED, numRuns: rounds(100) });
+  await fc.assert(property, { seed: SEED, numRuns: rounds(100) });
 });
 
 it("An outcome with a number that protobufjs would change is left to protobufjs", () => {
@@ -141,7 +141,7 @@ it("An outcome with a number that protobufjs would change is left to protobufjs"
   }
 });
 
-it("The records of a read, a tail and a get are encoded to the bytes of protobufjs", () => {
+it("The records of a read, a tail and a get are encoded to the bytes of protobufjs", async () => {
   const stockCalls = stockService(LOG_PROTO, "balsa.log.v1.Log");
   const record = recordWith(optional(fc.integer({ min: -(2 ** 50), max: 2 ** 50 })));
   const property = fc.property(few(record), counter, (records, highWatermark) => {
@@ -153,5 +153,5 @@ it("The records of a read, a tail and a get are encoded to the bytes of protobuf
     }
   });
 
-  fc.assert(property, { seed: SEED, numRuns: rounds(50) });
+  await fc.assert(property, { seed: SEED, numRuns: rounds(50) });
 });

@@ -1,5 +1,5 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { loadProto } from "../../../src/service/proto-files.ts";
 import { LOG_PROTO, logService } from "../../../src/wire/protos.ts";
 import type { BatchRecord } from "../../../src/wire/records/record-batch.ts";

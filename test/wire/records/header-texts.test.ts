@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it, vi } from "vitest";
 import { readText } from "../../../src/wire/codecs/short-text.ts";
 import { exactHeaders, mapHeaders, readHeaders } from "../../../src/wire/records/header-map.ts";
@@ -22,9 +22,9 @@ function recordWith<H extends NewHeader>(headers: readonly H[]) {
 }
 
 describe("The texts of headers", () => {
-  it("are decoded as by a TextDecoder that keeps the byte order mark", () => {
+  it("are decoded as by a TextDecoder that keeps the byte order mark", async () => {
     const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (one) => {
         const padded = Buffer.concat([Buffer.of(0xc3), one, Buffer.of(0xa9)]);
         expect(readText(padded, 1, 1 + one.length)).toBe(decoder.decode(one));
@@ -33,8 +33,8 @@ describe("The texts of headers", () => {
     );
   });
 
-  it("are encoded as a stock client encodes their bytes", () => {
-    fc.assert(
+  it("are encoded as a stock client encodes their bytes", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.record({ name: text, value: text })), (headers) => {
         const asBytes = headers.map(({ name, value }) => ({ name, value: Buffer.from(value) }));
         const expected = Buffer.from(encodeAsStockClient([recordWith(asBytes)]));
@@ -43,10 +43,10 @@ describe("The texts of headers", () => {
     );
   });
 
-  it("give the same maps from a batch as from its decoded headers", () => {
+  it("give the same maps from a batch as from its decoded headers", async () => {
     const headers = fc.array(fc.record({ name: text, value: bytes }), { maxLength: 5 });
     const shown = (map: ReadonlyMap<string, string>) => [[...map], exactHeaders(map)];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(headers, { minLength: 1 }), (lists) => {
         const batch = encodeRecordBatch(lists.map(recordWith));
         const direct = decodeBatchWith(batch, "CORRUPT", mapHeaders);

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
 import {
@@ -56,8 +56,8 @@ describe("a record batch", () => {
     );
   });
 
-  it("is encoded and decoded as protobufjs does", () => {
-    fc.assert(
+  it("is encoded and decoded as protobufjs does", async () => {
+    await fc.assert(
       fc.property(someRecords, (records) => {
         const batch = encodeRecordBatch(records);
         expect(batch.equals(encodeAsStockClient(records))).toBe(true);
@@ -69,8 +69,8 @@ describe("a record batch", () => {
     );
   });
 
-  it("takes the size of its only record plus a tag and a length", () => {
-    fc.assert(
+  it("takes the size of its only record plus a tag and a length", async () => {
+    await fc.assert(
       fc.property(someRecords, ([record]) => {
         fc.pre(record !== undefined);
         const size = recordSize(record);
@@ -141,8 +141,8 @@ describe("decoding", () => {
     expect(codeOf(() => countRecords(Buffer.from(hex, "hex")))).toBe("INVALID_ARGUMENT");
   });
 
-  it("throws nothing but LogErrors, whatever the bytes", () => {
-    fc.assert(
+  it("throws nothing but LogErrors, whatever the bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         expect(["CORRUPT", "nothing thrown"]).toContain(codeOf(() => decodeRecordBatch(bytes)));
         expect(["INVALID_ARGUMENT", "nothing thrown"]).toContain(codeOf(() => countRecords(bytes)));
@@ -151,9 +151,9 @@ describe("decoding", () => {
     );
   });
 
-  it("succeeds if and only if counting does, after any three changed bytes", () => {
+  it("succeeds if and only if counting does, after any three changed bytes", async () => {
     const change = fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }));
-    fc.assert(
+    await fc.assert(
       fc.property(someRecords, fc.array(change, { maxLength: 3 }), (records, changes) => {
         const batch = encodeRecordBatch(records);
         for (const [at, byte] of changes) batch[at % batch.length] = byte;

@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   keyName,
@@ -25,7 +25,7 @@ function knownKeys() {
 }
 
 describe("ordered keys", () => {
-  it("find all known keys of a prefix, of any bytes and any length", () => {
+  it("find all known keys of a prefix, of any bytes and any length", async () => {
     const name = fc.string({ unit: fc.constantFrom("\x00", "a", "b", "\xff"), maxLength: 4 });
     const change = fc.tuple(name, fc.constantFrom(0, 0, 200, 900, 5000), fc.nat(3));
     const property = fc.property(fc.array(change, { size: "large" }), name, (changes, last) => {
@@ -41,7 +41,7 @@ describe("ordered keys", () => {
         );
       }
     });
-    fc.assert(property, { seed: 1, numRuns: 25 });
+    await fc.assert(property, { seed: 1, numRuns: 25 });
   });
 
   it("give up if a prefix has too many keys", () => {

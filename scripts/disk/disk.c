@@ -11,7 +11,6 @@
 #include <errno.h>
 #include <fuse.h>
 #include <pthread.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { BLOCK_BYTES = 4096 };
+constexpr size_t BLOCK_BYTES = 4096;
 
 static long write_us, flush_us, mb_per_s;
 static bool allows_cuts;
@@ -69,8 +68,8 @@ static long transfer_us(size_t length) {
   return wait_us;
 }
 
-static int disk_write(const char *path, const char *bytes, size_t length, off_t position,
-                      struct fuse_file_info *file) {
+static int disk_write(const char *, const char *bytes, size_t length, off_t position,
+                      struct fuse_file_info *) {
   if (position + length > disk_bytes) return -ENOSPC;
   long wait_us = write_us + transfer_us(length);
   if (wait_us > 0) usleep(wait_us);
@@ -83,8 +82,8 @@ static int disk_write(const char *path, const char *bytes, size_t length, off_t 
   return succeeds ? (int)length : -EIO;
 }
 
-static int disk_read(const char *path, char *bytes, size_t length, off_t position,
-                     struct fuse_file_info *file) {
+static int disk_read(const char *, char *bytes, size_t length, off_t position,
+                     struct fuse_file_info *) {
   if ((size_t)position >= disk_bytes) return 0;
   if (position + length > disk_bytes) length = disk_bytes - position;
 
@@ -95,7 +94,7 @@ static int disk_read(const char *path, char *bytes, size_t length, off_t positio
   return succeeds ? (int)length : -EIO;
 }
 
-static int disk_flush(const char *path, int only_data, struct fuse_file_info *file) {
+static int disk_flush(const char *, int, struct fuse_file_info *) {
   if (flush_us > 0) usleep(flush_us);
 
   pthread_mutex_lock(&lock);
@@ -105,7 +104,7 @@ static int disk_flush(const char *path, int only_data, struct fuse_file_info *fi
   return succeeds ? 0 : -EIO;
 }
 
-static int disk_switch_power(const char *path, mode_t mode, struct fuse_file_info *file) {
+static int disk_switch_power(const char *, mode_t mode, struct fuse_file_info *) {
   if (!allows_cuts) return -EPERM;
 
   pthread_mutex_lock(&lock);
@@ -115,29 +114,29 @@ static int disk_switch_power(const char *path, mode_t mode, struct fuse_file_inf
   return 0;
 }
 
-static int disk_stat(const char *path, struct stat *status, struct fuse_file_info *file) {
+static int disk_stat(const char *, struct stat *status, struct fuse_file_info *) {
   status->st_mode = S_IFREG | 0600;
   status->st_nlink = 1;
   status->st_size = disk_bytes;
   return 0;
 }
 
-static int disk_open(const char *path, struct fuse_file_info *file) {
+static int disk_open(const char *, struct fuse_file_info *file) {
   // The kernel's page cache would outlive a power cut.
   file->direct_io = 1;
   return 0;
 }
 
-static void *disk_init(struct fuse_conn_info *connection, struct fuse_config *config) {
+static void *disk_init(struct fuse_conn_info *connection, struct fuse_config *) {
   // A real disk works on many requests at once, too.
   connection->max_background = connection->congestion_threshold = 64;
-  return NULL;
+  return nullptr;
 }
 
 // The pages take memory only when they are written.
 static void *zeros(size_t bytes) {
   int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE;
-  void *memory = mmap(NULL, bytes, PROT_READ | PROT_WRITE, flags, -1, 0);
+  void *memory = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, flags, -1, 0);
   if (memory != MAP_FAILED) return memory;
   perror("disk: mmap");
   exit(1);
@@ -145,7 +144,7 @@ static void *zeros(size_t bytes) {
 
 static long setting(const char *name) {
   const char *text = getenv(name);
-  return text == NULL ? 0 : atol(text);
+  return text == nullptr ? 0 : atol(text);
 }
 
 int main(int argc, char **argv) {
@@ -174,6 +173,6 @@ int main(int argc, char **argv) {
       .fsync = disk_flush,
       .chmod = disk_switch_power,
   };
-  char *words[] = {argv[0], "-f", "-o", "max_threads=64", argv[1], NULL};
-  return fuse_main(5, words, &operations, NULL);
+  char *words[] = {argv[0], "-f", "-o", "max_threads=64", argv[1], nullptr};
+  return fuse_main(5, words, &operations, nullptr);
 }

@@ -25,7 +25,7 @@ describe("The Go example", () => {
   beforeAll(async () => {
     directory = await mkdtemp(join(tmpdir(), "balsa-go-"));
     await cp(`${ROOT}proto`, join(directory, "proto"), { recursive: true });
-    for (const name of ["go.mod", "go.sum", "main.go", "tools.go"]) {
+    for (const name of ["go.mod", "go.sum", "main.go"]) {
       await cp(`${ROOT}${FOLDER}/${name}`, join(directory, FOLDER, name));
     }
     const cwd = join(directory, FOLDER);
@@ -33,7 +33,7 @@ describe("The Go example", () => {
       await run("go", ["generate"], { cwd, env });
       await run("go", ["build", "-o", "example"], { cwd, env });
     } catch (cause) {
-      const needs = "go and protoc (on Debian: apt-get install golang protobuf-compiler)";
+      const needs = "Go 1.27 and protoc (on Debian: apt-get install protobuf-compiler)";
       throw new Error(`this test needs ${needs}`, { cause });
     }
   });

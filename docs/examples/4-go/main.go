@@ -1,17 +1,17 @@
-// Append each record exactly once, and read as a group, with nothing but gRPC. It needs Go 1.19 and
-// protoc (on Debian: golang and protobuf-compiler):
+// Append each record exactly once, and read as a group, with nothing but gRPC. It needs Go 1.27 and
+// protoc (on Debian: protobuf-compiler):
 //
 //	cd docs/examples/4-go && go generate && go run . 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103
 package main
 
-//go:generate go build -o bin/ google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
+//go:generate go build -o bin/ tool
 //go:generate protoc --proto_path=../../../proto --plugin=bin/protoc-gen-go --plugin=bin/protoc-gen-go-grpc --go_out=. --go-grpc_out=. --go_opt=Mbalsa/log/v1/log.proto=./balsa --go-grpc_opt=Mbalsa/log/v1/log.proto=./balsa balsa/log/v1/log.proto
 
 import (
 	"context"
 	"fmt"
 	"log"
-	"math/rand"
+	"math/rand/v2"
 	"os"
 	"time"
 
@@ -83,7 +83,7 @@ func leaderIn(err error) string {
 // Appends each value once, also if the program crashes and starts again with them. The name keeps
 // the number of the next value in the log, and a value that comes twice is not written again.
 func (c *cluster) append(name string, values []string) error {
-	holder := uint64(rand.New(rand.NewSource(time.Now().UnixNano())).Int63n(1 << 48))
+	holder := rand.Uint64N(1 << 48)
 	var opened *balsa.OpenNameResponse
 	err := c.call(func(node balsa.LogClient) (err error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)

@@ -95,7 +95,7 @@ function kcat(): Client {
 }
 
 function python(name: string, file: string): Client {
-  const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
+  const needs = "Python 3.15 with venv, and PyPI";
   const requirements = join(PROGRAMS, "requirements.txt");
   whenChanged(requirements, () => {
     run(needs, ["python3", "-m", "venv", "python"]);
@@ -111,6 +111,7 @@ function java(): Client {
   const compile = [
     "javac",
     ...SHORT_RUN_FLAGS.map((flag) => `-J${flag}`),
+    "--release=25",
     "-cp",
     classPath,
     "-d",
@@ -118,7 +119,7 @@ function java(): Client {
   ];
   for (const name of ["Probe", "Counts", "Tools"]) {
     const source = join(PROGRAMS, `${name}.java`);
-    whenChanged(source, () => run("a JDK", [...compile, source]));
+    whenChanged(source, () => run("JDK 25", [...compile, source]));
   }
   const start = ["java", ...SHORT_RUN_FLAGS, "-cp", classPath];
   return {
@@ -142,7 +143,7 @@ export function connectWorker(
 
 function go(name: string, lacks: NonNullable<Client["lacks"]>): Client {
   const [source, program] = [join(PROGRAMS, "go"), join(CACHE, name)];
-  run("Go and its module proxy", ["go", "build", "-o", program, `./${name}`], source);
+  run("Go 1.27 and its module proxy", ["go", "build", "-o", program, `./${name}`], source);
   const modules = readFileSync(join(source, "go.mod"), "utf8");
   return { ...library(versionIn(modules, new RegExp(`${name} v(\\S+)`)), [program]), lacks };
 }

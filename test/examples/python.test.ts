@@ -34,7 +34,7 @@ describe("A Python example", () => {
       const script = ["export PIP_REQUIRE_VIRTUALENV=true", ...lines].join("\n");
       await run("bash", ["--norc", "-ec", script], { cwd: directory, env });
     } catch (cause) {
-      const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
+      const needs = "Python 3.15 with venv, and PyPI";
       throw new Error(`this test needs ${needs}`, { cause });
     }
   });

@@ -32,7 +32,7 @@ describe("A cluster with an S3 bucket", () => {
         env: USER_ENVIRONMENT,
       });
     } catch (cause) {
-      const needs = "python3 with venv (on Debian: apt-get install python3-venv) and PyPI";
+      const needs = "Python 3.15 with venv, and PyPI";
       throw new Error(`this test needs ${needs}`, { cause });
     }
     const [port] = await freePorts(1);

@@ -8,7 +8,7 @@ import { KafkaCluster } from "./real-kafka/kafka-cluster.ts";
 const USAGE = `usage: npm run tool -- real-kafka [options]
 
 Runs Apache Kafka on loopback until Ctrl-C, prints its addresses, and deletes its data at the end.
-It needs Java 17. Maven fetches the jars once, unless KAFKA_HOME names a release.
+It needs Java 25. Maven 3.10 fetches the jars once, unless KAFKA_HOME names a release.
 
   --nodes N        1 or 3 brokers (default 1)
   --set KEY=VALUE  a setting of the brokers; repeat it for more

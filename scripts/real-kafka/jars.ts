@@ -23,7 +23,7 @@ const CACHE = repositoryPath("node_modules/.cache/balsa-kafka");
  */
 export function kafkaHome(env: NodeJS.ProcessEnv = process.env, pom = POM): string {
   if (spawnSync("java", ["-version"], { env }).status !== 0) {
-    throw new Error("java is not on the PATH: get Java 17 or later, which Kafka needs");
+    throw new Error("java is not on the PATH: get Java 25 or later");
   }
   if (env["KAFKA_HOME"] !== undefined) return env["KAFKA_HOME"];
   const home = join(
@@ -41,7 +41,8 @@ function fetchJars(pom: string, home: string, env: NodeJS.ProcessEnv): void {
   try {
     console.error("Maven is fetching Kafka's jars. This happens once.");
     const copy = ["dependency:copy-dependencies", `-DoutputDirectory=${join(partial, "libs")}`];
-    const words = ["--batch-mode", "--quiet", "--strict-checksums", "--file", pom, ...copy];
+    const goals = ["enforcer:enforce", ...copy];
+    const words = ["--batch-mode", "--quiet", "--strict-checksums", "--file", pom, ...goals];
     const { status, error, stdout } = spawnSync("mvn", words, { env, encoding: "utf8" });
     if (error !== undefined) {
       throw new Error("mvn is not on the PATH: get Maven, or set KAFKA_HOME to a release of Kafka");

@@ -9,7 +9,7 @@ import { smallHistories } from "./support/small-histories.ts";
 const CASES = Number(process.env["CASES"] ?? rounds(12_000));
 
 describe("the history checks", () => {
-  it(`find something exactly where a search of all orders finds no way (${CASES} runs)`, async () => {
+  it(`object exactly where a search of all orders finds no way (${CASES} runs)`, async () => {
     const verdicts = { explained: 0, impossible: 0, byRealTimeAlone: 0 };
     const property = fc.property(smallHistories, (run) => {
       const { violations } = judge(run, HISTORY_CHECKS);

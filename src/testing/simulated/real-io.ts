@@ -1,6 +1,7 @@
 // This file warns the author of a test that mixes real I/O with simulated time. There are two
 // problems: simulated time does not wait for a simulated program's real I/O, and it stands still
 // while the test itself waits for real I/O. These are only warnings, because some such tests pass.
+import { createHook } from "node:async_hooks";
 import { usageWarnings } from "../../client/client-warnings.ts";
 
 const ADVICE = "test such code on real nodes, with startCluster of balsa/testing";
@@ -17,7 +18,6 @@ const STANDSTILL_MS = 3000;
  */
 const KINDS: Readonly<Record<string, RegExp>> = {
   "the network": /^(TCPSocket|Connect|GetAddrInfo)/,
-  "a file": /^FSReq/,
   "a child process": /^Process/,
   "a real timer": /^Timeout/,
 };
@@ -29,6 +29,13 @@ const { setTimeout, clearTimeout } = globalThis;
 // simulated clusters share this list, because they share the event loop. With separate lists, one
 // cluster would warn about real I/O that belongs to another cluster's test.
 let activeBefore: readonly string[] | undefined;
+
+// `readFile` and `writeFile` are not among the active resources, so a hook looks for files.
+let hasUsedFile = false;
+const fileHook = createHook({
+  init: (_, type) => void (hasUsedFile ||= type.startsWith("FSREQ")),
+  trackPromises: false,
+});
 
 /**
  * Detects real I/O by the user's simulated programs and handlers. It looks for Node.js resources,
@@ -50,6 +57,7 @@ export class RealIoDetector {
   /** Called before each simulated step. */
   resume(): void {
     activeBefore ??= process.getActiveResourcesInfo();
+    fileHook.enable();
     this.cancelStandstill();
   }
 
@@ -61,10 +69,14 @@ export class RealIoDetector {
     const before = activeBefore;
     if (before === undefined) return;
     activeBefore = undefined;
+    fileHook.disable();
+
     const now = process.getActiveResourcesInfo();
     for (const [kind, pattern] of Object.entries(KINDS)) {
       if (count(now, pattern) > count(before, pattern)) this.#used ??= kind;
     }
+    if (hasUsedFile) this.#used ??= "a file";
+    hasUsedFile = false;
   }
 
   /**

@@ -76,6 +76,8 @@ const project = (name: string, include: readonly string[], options: ProjectConfi
     execArgv: [...FLAGS],
     setupFiles: ["test/setup.ts"],
     provide: { project: name },
+    // Some tests judge the calls that `beforeAll` has caused.
+    clearMocks: false,
     ...limits(30),
     ...options,
   },

@@ -13,6 +13,7 @@ import {
   GenericContainer,
   getContainerRuntimeClient,
   Network,
+  PullPolicy,
   type StartedNetwork,
   Wait,
 } from "testcontainers";
@@ -126,7 +127,11 @@ const OTHER_METHODS = {
     "reuseContainer",
     "startContainer",
     "connectContainerToPortForwarder",
-    "createArchiveToCopyToContainer",
+    "connectContainerToNetworks",
+    "copyToCreatedContainer",
+    "startCreatedContainer",
+    "selectWaitStrategy",
+    "hasExposedPort",
   ],
 };
 
@@ -223,10 +228,24 @@ describe.runIf(await engineAnswers())("a job that shares its engine", () => {
     onTestFinished(() => void other.close());
     vi.spyOn(Resources.prototype, "reservePorts").mockResolvedValueOnce(ports);
 
+    await buildImage();
     await using started = await new BalsaContainer(IMAGE)
+      .withPullPolicy(PullPolicy.neverPull())
       .withStartupTimeout(PATIENTLY.timeoutMs)
       .start();
     expect(started.getFirstMappedPort()).not.toBe(ports[0]);
+  });
+
+  it("pulls no missing image if the policy says never", async () => {
+    const { image } = await getContainerRuntimeClient();
+    using pull = vi.spyOn(image, "pull").mockResolvedValue();
+    const template = new BalsaContainer("balsa:missing").withPullPolicy(PullPolicy.neverPull());
+
+    await expect(template.start()).rejects.toHaveProperty(
+      "hint",
+      expect.stringContaining("pull policy"),
+    );
+    expect(pull).not.toHaveBeenCalled();
   });
 });
 

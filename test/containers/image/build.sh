@@ -20,7 +20,11 @@ made_of=$({
 # add PROGRAM PLACE: copies a program with the libraries that it loads.
 add() {
   install -D -m 755 "$1" "$base$2"
-  ldd "$1" | grep -o '/[^ ]*' | xargs -r cp -L --parents -t "$base"
+  for library in $(ldd "$1" | grep -o '/[^ ]*'); do
+    # The image lacks this machine's list of further folders with libraries.
+    [[ $library =~ ^(/usr)?/lib ]] && place=$library || place=/usr/lib/${library##*/}
+    install -D "$library" "$base$place"
+  done
 }
 
 if [ -z "$(docker images --quiet --filter "label=made-of=$made_of" balsa-base:test)" ]; then

@@ -16,6 +16,15 @@ import { FAULT_KINDS } from "#dist/sim/faults/mixes.js";
 
 const BALSA = fileURLToPath(new URL("../bin/balsa.js", import.meta.url));
 
+/** The workers inherit these flags, which save a fifth of their CPU time but take more memory. */
+const FEW_COLLECTIONS = [
+  "--external-memory-accounted-in-global-limit",
+  "--initial-old-space-size=512",
+  "--min-semi-space-size=32",
+  "--no-flush-bytecode",
+  "--no-incremental-marking",
+];
+
 /** One setting, and its share of the seeds. */
 interface Setting {
   readonly name: string;
@@ -66,9 +75,13 @@ async function search(
 ): Promise<SearchResult> {
   const words = ["sim", "search", "--seeds", `${seeds}`, "--first-seed", `${firstSeed}`, "--json"];
   const budget = ["--budget", "12h"];
-  const child = spawn(process.execPath, [BALSA, ...words, ...budget, ...flags], {
-    stdio: ["ignore", "pipe", "inherit"],
-  });
+  const child = spawn(
+    process.execPath,
+    [...FEW_COLLECTIONS, BALSA, ...words, ...budget, ...flags],
+    {
+      stdio: ["ignore", "pipe", "inherit"],
+    },
+  );
   let output = "";
   child.stdout.on("data", (chunk: Buffer) => (output += chunk.toString()));
   await once(child, "close");

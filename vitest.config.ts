@@ -78,6 +78,8 @@ const project = (name: string, include: readonly string[], options: ProjectConfi
     provide: { project: name },
     // Some tests judge the calls that `beforeAll` has caused.
     clearMocks: false,
+    // That cache would keep whether an import leads to `src/` or to `dist/`.
+    fsModuleCache: false,
     ...limits(30),
     ...options,
   },

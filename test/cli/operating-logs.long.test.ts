@@ -18,7 +18,7 @@ it("checks, restarts, replaces and removes the members of every log", async () =
   await run("log create bills");
   await run("append --log orders first --timeout 60s");
   await run("cluster restart --rolling");
-  await expect.poll(check, patiently).toMatch(/leader +ok .*the 2 other logs are well too/);
+  await expect.poll(() => check(), patiently).toMatch(/leader +ok .*the 2 other logs are well too/);
   expect(await run("why entry 3 --log orders")).toMatch(/committed/);
 
   // Nobody writes into this pipe, so n3 never opens the log.
@@ -35,7 +35,7 @@ it("checks, restarts, replaces and removes the members of every log", async () =
   await run("cluster kill n3");
   rmSync(cluster.path("data", "n3", "logs", id), { recursive: true });
   await run("cluster restart n3");
-  await expect.poll(check, patiently).toMatch(/n3 does not vote/);
+  await expect.poll(() => check(), patiently).toMatch(/n3 does not vote/);
   expect(await check("--stop", "n1")).toMatch(/critical/);
   const voter = await cluster.balsa(["wait", "--for", "voter=n3", "--timeout", "1s"]);
   expect(voter.code).toBe(124);

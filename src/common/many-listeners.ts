@@ -15,7 +15,6 @@ const DEFAULT_LIMIT = 10;
 /** Does the same for a program's signal, unless the program has chosen a limit for it. */
 export function liftDefaultLimit(signal: AbortSignal): void {
   try {
-    // Node 20 cannot report a limit of 0.
     if (getMaxListeners(signal) === DEFAULT_LIMIT) setMaxListeners(Infinity, signal);
   } catch {
     // The signal is not one of Node's, or has no limit.

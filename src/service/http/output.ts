@@ -165,7 +165,7 @@ function writeHead(response: ServerResponse, type: string): void {
  */
 export function abortResponse(response: ServerResponse): void {
   const { chunkedEncoding, req, socket } = response;
-  // Newer versions of Node keep the chunks of this tick in the response, not in the socket.
+  // Node keeps the chunks of this tick in the response, not in the socket.
   if (response.writableCorked > 0) response.uncork();
   // nginx would drop the records that arrive together with the invalid chunk.
   if (chunkedEncoding && req.httpVersion !== "1.0") socket?.write("!CORRUPT\r\n");

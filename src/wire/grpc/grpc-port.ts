@@ -312,7 +312,7 @@ function refuse(
   scheduler: Scheduler,
 ): void {
   stream.respond(refusal, { endStream: true });
-  // In newer versions of Node a reset in the same turn drops the answer, which is not sent yet.
+  // A reset in the same turn drops the answer, which is not sent yet.
   scheduler.defer(() => stream.close(constants.NGHTTP2_NO_ERROR));
 }
 

@@ -48,8 +48,7 @@ export function chainOf(socket: TLSSocket): readonly X509Certificate[] {
   const last = found.at(-1);
   if (last === undefined || isRoot(last) || !socket.authorized) return found;
 
-  // Node loses intermediates that were sent out of order. This call has them all, but is only a
-  // last resort, because on Node 20 and 22 it takes the chain off the socket.
+  // Node loses intermediates that were sent out of order. This call has them all.
   let sent = socket.getPeerX509Certificate()?.issuerCertificate;
   for (let count = 1; sent !== undefined && count < MAX_CHAIN; count++) {
     found.push(sent);

@@ -673,7 +673,7 @@ describe("an event stream", () => {
     await until(() => text.includes("event: position\nid: -1\ndata\n\n"));
     scheduler.advance(10_000);
     scheduler.advance(10_000);
-    // Newer versions of Node send both heartbeats in one chunk, so lines are counted.
+    // Node sends both heartbeats in one chunk, so lines are counted.
     await until(() => text.match(/^:$/gm)?.length === 2);
     socket.destroy();
     await until(() => scheduler.timers === 0);

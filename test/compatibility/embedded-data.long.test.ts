@@ -61,8 +61,12 @@ describe.each(DIVERGED)("a diverged state on disk of release $commit", ({ commit
     await using n3 = await start("n3");
     for (const node of [n1, n2, n3]) await node.readable(CALL);
 
-    const { stdout } = await balsa(["check", "--json", ...flagsToReach(nodes)]);
-    expect(String(stdout).match(/n\d(?=: the state of its program differs)/g)).toEqual(["n1"]);
+    // Until n1 has shown its digest, the reports of the others stay.
+    const named = async () => {
+      const { stdout } = await balsa(["check", "--json", ...flagsToReach(nodes)]);
+      return String(stdout).match(/n\d(?=: the state of its program differs)/g);
+    };
+    await expect.poll(named, { timeout: 120_000, interval: 200 }).toEqual(["n1"]);
   });
 });
 

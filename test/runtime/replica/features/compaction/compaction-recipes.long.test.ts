@@ -68,6 +68,8 @@ describe("merging with a lag of ten years", () => {
     });
 
     const ages = await fill(cluster);
+    // The segments since the last snapshot are merged only at the next one.
+    await cluster.simulation.runFor(7000);
 
     for (const node of cluster.nodes) {
       const files = node.defaultLog.replica().maintenance.retentionStatus();

@@ -1,3 +1,5 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../src/chaos/process-cluster.ts";
 import * as present from "../../src/embedding/create-node.ts";
@@ -52,6 +54,12 @@ describe.each(DIVERGED)("a diverged state on disk of release $commit", ({ commit
     const sample = new Sample(commit, "diverged");
     const stored = sample.json<Record<string, StoredCount>>("diverged", "expected.json");
     await using nodes = await ProcessCluster.create({ directory: sample.path("diverged") });
+    // The state of n1 differs. If n1 led when the sample was written, the others have noticed it.
+    const noticed = nodes.nodeIds.filter((id) =>
+      existsSync(join(nodes.node(id).dataDirectory, "state-diverged")),
+    );
+    expect([["n1"], ["n2", "n3"]]).toContainEqual(noticed);
+
     const start = (nodeId: string) => {
       const stateMachine = storedCounter(stored[nodeId] as StoredCount);
       return present.createNode({ config: nodes.node(nodeId).configPath, stateMachine });
@@ -61,12 +69,8 @@ describe.each(DIVERGED)("a diverged state on disk of release $commit", ({ commit
     await using n3 = await start("n3");
     for (const node of [n1, n2, n3]) await node.readable(CALL);
 
-    // Until n1 has shown its digest, the reports of the others stay.
-    const named = async () => {
-      const { stdout } = await balsa(["check", "--json", ...flagsToReach(nodes)]);
-      return String(stdout).match(/n\d(?=: the state of its program differs)/g);
-    };
-    await expect.poll(named, { timeout: 120_000, interval: 200 }).toEqual(["n1"]);
+    const { stdout } = await balsa(["check", "--json", ...flagsToReach(nodes)]);
+    expect(String(stdout).match(/n\d(?=: the state of its program differs)/g)).toEqual(noticed);
   });
 });
 

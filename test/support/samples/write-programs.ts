@@ -31,7 +31,7 @@ export async function writeEmbeddedState(writing: Writing): Promise<void> {
   keepExpected(writing, "embedded", state.words);
 }
 
-/** Writes three nodes with states on disk. That of n1 differs, and n1 has noticed it. */
+/** Writes three nodes with states on disk. That of n1 differs, which has been noticed. */
 export async function writeDivergedState(writing: Writing): Promise<void> {
   const { createNode } = await new PreviousRelease(writing.release.commit).embedding();
   await using nodes = await nodesIn(writing.work, "diverged", 3, {});

@@ -332,7 +332,8 @@ export class RemoteTier {
       if (this.#leads) this.#failures.delete(job);
     } catch (thrown) {
       if (!(thrown instanceof LogError) && !(thrown instanceof FileCorruption)) throw thrown;
-      if (thrown instanceof LogError && thrown.code === "ABORTED") return;
+      // Neither is a fault of the store. The next leader does the work again.
+      if (thrown instanceof LogError && ["ABORTED", "NOT_LEADER"].includes(thrown.code)) return;
 
       const count = (this.#failures.get(job)?.count ?? 0) + 1;
       if (this.#leads) this.#failures.set(job, { count, lastMs: clock.nowMs() });

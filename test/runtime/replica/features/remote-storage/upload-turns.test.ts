@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import type { RemoteStore } from "../../../../../src/storage/remote/remote-store.ts";
 import { directoryOf } from "../../../../../src/storage/disk/layout.ts";
+import { SmallCluster } from "../../../../support/small-cluster.ts";
 import { RemoteCluster } from "./remote-cluster.ts";
 
 it("uploads four objects at once, and one at a time after failures", async () => {
@@ -40,4 +41,36 @@ it("uploads four objects at once, and one at a time after failures", async () =>
     node.named(name)?.replica().maintenance.retentionStatus()[0]?.object !== undefined;
   await cluster.until("the others have uploaded", () => names.slice(1).every(hasUploaded));
   expect(hasUploaded("a")).toBe(false);
+});
+
+it("reports no problem if the leadership moves during an upload", async () => {
+  const gate = Promise.withResolvers<void>();
+  let isUploading = false;
+  const gated = (store: RemoteStore): RemoteStore => ({
+    ...store,
+    async put(name, content, bytes) {
+      if (!name.includes("/owners/") && bytes >= 100) {
+        isUploading = true;
+        await gate.promise;
+      }
+      await store.put(name, content, bytes);
+    },
+  });
+  const cluster = await SmallCluster.started(
+    1,
+    { remoteStorageEnable: true },
+    {
+      remoteStorage: true,
+      ports: (_, given) => ({ ...given, remoteStore: gated(given.remoteStore as RemoteStore) }),
+    },
+  );
+  const log = await cluster.leadingLog();
+  await cluster.fill(30);
+  await cluster.until("an upload waits", () => isUploading);
+
+  await cluster.result(log.replica().transfer.request((await cluster.follower()).nodeId));
+  gate.resolve();
+  await cluster.simulation.runFor(1000);
+
+  expect(log.problems()).toEqual([]);
 });

@@ -63,9 +63,6 @@ async function send(trial: Trial, topic: string, mode: string, lines: readonly s
   return { answer: error === undefined ? "works" : `error ${error}`, seconds };
 }
 
-/** Balsa needs zstd of Node, which has it since 22.15. */
-const HAS_ZSTD = "zstd" in process.versions;
-
 export async function codecs(trial: Trial): Promise<readonly Finding[]> {
   const topic = await trial.topic();
   const findings: Finding[] = [];
@@ -75,8 +72,7 @@ export async function codecs(trial: Trial): Promise<readonly Finding[]> {
     const { answer } = await send(trial, topic, codec, lines);
     const stored = (await trial.read(topic)).filter(({ value }) => value.startsWith(codec));
     const isStored = stored.map(({ value }) => value).join() === lines.join();
-    const isRefused = codec === "zstd" && !HAS_ZSTD && stored.length === 0;
-    const isRight = answer === "works" ? isStored : isRefused;
+    const isRight = answer === "works" && isStored;
     findings.push({ question: `compression ${codec}`, answer, isRight });
   }
   return findings;

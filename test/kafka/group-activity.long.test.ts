@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { measureLags } from "../../src/service/group-lags.ts";
+import { fakePositions } from "./fake-positions.ts";
 import { GroupMember } from "./group-member.ts";
 import { KafkaCluster } from "./kafka-cluster.ts";
 
@@ -122,25 +123,45 @@ describe("the stall of a group", () => {
   });
 });
 
-describe("a Kafka group that last ran without a new position", () => {
-  it("is kept for seven days from that run", async () => {
-    const { cluster } = await started();
+describe("an unused Kafka group", () => {
+  /** Lets these hours pass while the nodes are down, and then runs the expiry. */
+  async function groupsAfter(cluster: KafkaCluster, hours: number, isCrowded = false) {
     const { simulation } = cluster;
-    const groupsAfter = async (hours: number) => {
-      for (const host of simulation.hosts) simulation.kill(host);
-      simulation.shiftClocks(simulation.hosts, hours * 3_600_000);
-      for (const host of simulation.hosts) simulation.start(host);
-      await simulation.runFor(15_000);
-      const { kafkaGroups } = (await cluster.leadingLog()).replica().cursors;
-      await cluster.result(kafkaGroups.expire([]));
-      return kafkaGroups;
-    };
+    for (const host of simulation.hosts) simulation.kill(host);
+    simulation.shiftClocks(simulation.hosts, hours * 3_600_000);
+    for (const host of simulation.hosts) simulation.start(host);
+    await simulation.runFor(15_000);
+
+    const replica = (await cluster.leadingLog()).replica();
+    if (isCrowded) fakePositions(replica);
+    await cluster.result(replica.cursors.kafkaGroups.expire([]));
+    return replica.cursors.kafkaGroups;
+  }
+
+  it("keeps its position for a year, unless the log has deleted the record there", async () => {
+    const { cluster, replica } = await started();
+    const { kafkaGroups } = replica.cursors;
+    await cluster.result(kafkaGroups.commit("overtaken", new Map([["", 0]])));
+    await cluster.result(kafkaGroups.commit("yearly", new Map([["", 1]])));
+    await cluster.result(replica.maintenance.trim(Offset(1)));
+
+    const namesAfter = async (hours: number) => [
+      ...(await cluster.result((await groupsAfter(cluster, hours)).all())).keys(),
+    ];
+    expect(await namesAfter(6 * 24)).toEqual(["overtaken", "yearly"]);
+    expect(await namesAfter(360 * 24)).toEqual(["yearly"]);
+  });
+
+  it("is kept for seven days from its last run if the room for positions is short", async () => {
+    const { cluster } = await started();
+    const crowdedAfter = (hours: number) => groupsAfter(cluster, hours, true);
     for (const hours of [0, 23]) {
-      await cluster.result((await groupsAfter(hours)).commit("daily", new Map([["", 1]])));
+      await cluster.result((await crowdedAfter(hours)).commit("daily", new Map([["", 1]])));
     }
+
     const counts: number[] = [];
     for (const hours of [148, 19, 3]) {
-      counts.push((await cluster.result((await groupsAfter(hours)).all())).size);
+      counts.push((await cluster.result((await crowdedAfter(hours)).all())).size);
     }
     expect(counts).toEqual([1, 1, 0]);
   });

@@ -20,6 +20,7 @@ import {
   NEW_GROUPS_SHARE,
 } from "../../src/runtime/replica/features/cursors/position-quota.ts";
 import { stopsOfGroups } from "../../src/statemachine/cursors.ts";
+import { fakePositions } from "./fake-positions.ts";
 import { GroupMember } from "./group-member.ts";
 import { batchOf, KafkaCluster, produce } from "./kafka-cluster.ts";
 
@@ -377,12 +378,8 @@ describe("Kafka groups", () => {
     const { cluster, log, member, run, kafkaGroups } = await started();
     const id = await cluster.createTopic("orders");
 
-    // Fake the leader's count of positions, which is much faster than filling the table.
     const positions = MAX_KAFKA_POSITIONS * NEW_GROUPS_SHARE - 302;
-    const { proposals, state } = (await cluster.leader()).defaultLog.replica();
-    for (const { kafkaUsage } of [proposals.admission.cursors, state.cursors]) {
-      kafkaUsage.sources.set("others", { positions, nameBytes: 0 });
-    }
+    fakePositions((await cluster.leader()).defaultLog.replica(), positions);
 
     const logs = Array.from({ length: 300 }, (_, at) => `${at + 9}-${"0".repeat(16)}`);
     // These logs do not exist, so the step in which they confirm their settings is skipped.
@@ -414,7 +411,9 @@ describe("Kafka groups", () => {
     for (const host of simulation.hosts) simulation.start(host);
     await simulation.runFor(15_000);
 
-    const { cursors } = (await cluster.leadingLog()).replica();
+    const replica = (await cluster.leadingLog()).replica();
+    const { cursors } = replica;
+    fakePositions(replica);
     await run(cursors.kafkaGroups.expire([], false));
     expect((await run(cursors.kafkaGroups.all())).size).toBe(2);
 

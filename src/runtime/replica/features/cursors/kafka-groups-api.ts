@@ -78,7 +78,7 @@ export interface KafkaGroupsApi {
    */
   forget(group: string): Promise<void>;
   /**
-   * Deletes the positions in deleted logs, and those of groups that have been unused for too long.
+   * Deletes the positions in deleted logs, and those that have expired.
    * @param active the groups that have members, which count as used
    * @param byAge false if unused groups may still come back, so that they must be kept
    */

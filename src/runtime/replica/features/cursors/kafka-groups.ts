@@ -44,6 +44,8 @@ const RENEWAL_MS = 86_400_000;
  * every checkpoint of the log contains that metadata.
  */
 const MAX_KAFKA_METADATA_BYTES = 8 << 20;
+/** Unused positions expire from this share of a limit on, long before a new group is refused. */
+const CROWDED_SHARE = 1 / 2;
 /**
  * `expire` examines this many committed offsets for each Raft proposal, to keep proposals small.
  */
@@ -53,12 +55,14 @@ const EXPIRY_BATCH = 256;
  * Keeps the positions of Kafka's groups. A group has one cursor for each log that it reads. These
  * share the hash of the group's name, and each names its log as the source, even the default log.
  *
- * Every ten minutes, the coordinator deletes the positions in deleted logs, and those that have not
- * been written for eight days. Some clients commit only positions that have moved. So while a group
- * has members or fetches its positions, the coordinator writes these positions again once a day. An
- * idle group thus stays for at least seven days. Nothing expires in a coordinator's first day, so
- * that consumers can come back after a restore or a long downtime. A stopped position never
- * expires.
+ * Every ten minutes, the coordinator deletes the positions in deleted logs. A position that has not
+ * been written for eight days expires only if its record is deleted or if room is short, because
+ * most clients would continue at the end of the log and skip records.
+ *
+ * Some clients commit only positions that have moved. So while a group has members or fetches its
+ * positions, the coordinator writes these positions again once a day. Nothing expires in a
+ * coordinator's first day, so that consumers can come back after a restore or a long downtime. A
+ * stopped position never expires.
  */
 export class KafkaGroups implements KafkaGroupsApi {
   readonly #context: ReplicaContext;
@@ -311,12 +315,19 @@ export class KafkaGroups implements KafkaGroupsApi {
       await this.#changes.propose((cursors) => {
         const ended = leftOver.filter((one) => cursors.generations.get(one.hash) === one);
         const part = ids.splice(0, EXPIRY_BATCH).flatMap((id) => cursors.get(id) ?? []);
+        const isCrowded = this.#isCrowded(cursors);
         return [
           ...ended.map(endOfGeneration),
-          ...part.flatMap((one) => this.#renewOrExpire(one, used, byAge)),
+          ...part.flatMap((one) => this.#renewOrExpire(one, used, { byAge, isCrowded })),
         ];
       });
     } while (ids.length > 0);
+  }
+
+  #isCrowded(cursors: CursorTable): boolean {
+    const { useRatio } = new PositionQuota(this.#context.state, cursors);
+    const metadataShare = cursors.kafkaUsage.metadataBytes / MAX_KAFKA_METADATA_BYTES;
+    return Math.max(useRatio, metadataShare) >= CROWDED_SHARE;
   }
 
   /**
@@ -327,9 +338,9 @@ export class KafkaGroups implements KafkaGroupsApi {
   #renewOrExpire(
     known: Cursor,
     used: ReadonlySet<string>,
-    byAge: boolean,
+    { byAge, isCrowded }: { readonly byAge: boolean; readonly isCrowded: boolean },
   ): readonly CursorControl[] {
-    const { log, state, time } = this.#context;
+    const { log, neighbour, state, time } = this.#context;
     const { source } = positionOf(known);
     if (source !== DEFAULT_LOG.id && hasDeleted(state.catalogue, source)) {
       return this.#move(known, undefined);
@@ -339,6 +350,9 @@ export class KafkaGroups implements KafkaGroupsApi {
       return this.#move(known, known.next, known.metadata);
     }
     if (this.#mayHoldRecords(source)) return [];
+
+    const isOvertaken = known.next < (neighbour(source)?.state.logStartOffset ?? 0);
+    if (!isOvertaken && !isCrowded) return [];
 
     // Nothing expires by a time that no majority confirms.
     const nowMs = time.confirmedMs(log.tail.timestamp) ?? 0;

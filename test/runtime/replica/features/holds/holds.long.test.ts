@@ -10,6 +10,7 @@ import type { Replica } from "../../../../../src/runtime/replica/replica.ts";
 import { leaveFree } from "../../../../../src/sim/faults/disk-faults.ts";
 import { lowBytes, type SimulationOptions } from "../../../../../src/sim/options.ts";
 import { NAME_EXPIRATION_MS } from "../../../../../src/statemachine/cursors.ts";
+import { fakePositions } from "../../../../kafka/fake-positions.ts";
 import { decodeStateImage, encodeStateImage } from "../../../../../src/statemachine/log-state.ts";
 import type { LogSettings } from "../../../../../src/statemachine/settings.ts";
 import {
@@ -428,6 +429,7 @@ describe("retention.keep.unprocessed", () => {
 
     aheadMs = 2 * NAME_EXPIRATION_MS;
     await simulation.runFor(3000);
+    fakePositions(await replicaOf(SOURCE));
     await cluster.result(kafkaGroups.expire([]));
 
     expect(await cluster.result(kafkaGroups.positions("kafka"))).toMatchObject([

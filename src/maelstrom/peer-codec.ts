@@ -135,6 +135,7 @@ const identity = schemaOf<Omit<PeerIdentity, "nodeId">>({
   bootId: text.optional(),
   supportedVersion: whole.optional(),
   keyIds: z.array(text).optional(),
+  hasStateMachine: z.literal(true).optional(),
 });
 
 /** @throws LogError INVALID_ARGUMENT */

@@ -101,6 +101,7 @@ export function toWireHandshake(handshake: Handshake): WireMeeting {
     incarnation: identity.incarnation,
     supportedVersion: identity.supportedVersion ?? 0,
     keyIds: identity.keyIds ?? [],
+    hasStateMachine: identity.hasStateMachine ?? false,
     voters,
     formed,
     wallMs: handshake.wallMs ?? 0,
@@ -143,6 +144,7 @@ export function fromWireHandshake(wire: WireMeeting): Handshake {
       bootId: wire.bootId === "" ? undefined : wire.bootId,
       supportedVersion: unlessZero(wire.supportedVersion),
       keyIds: wire.keyIds.length === 0 ? undefined : wire.keyIds,
+      hasStateMachine: wire.hasStateMachine || undefined,
     },
     voters: wire.voters.map((voter) => ({ nodeId: voter.nodeId, diskId: voter.diskId })),
     formed: wire.formed,
@@ -379,6 +381,7 @@ export function writeIdentity(identity: PeerIdentity): Metadata {
     metadata.set("balsa-version", String(identity.supportedVersion));
   }
   if (identity.keyIds !== undefined) metadata.set("balsa-key-ids", identity.keyIds.join(","));
+  if (identity.hasStateMachine) metadata.set("balsa-state-machine", "1");
   return metadata;
 }
 
@@ -409,6 +412,7 @@ export function readIdentity(metadata: Metadata): PeerIdentity | undefined {
     bootId,
     supportedVersion: version === undefined ? undefined : Number(version),
     ...(keys !== undefined && { keyIds: keys.split(",") }),
+    ...(only(metadata, "balsa-state-machine") === "1" && { hasStateMachine: true }),
   };
 }
 

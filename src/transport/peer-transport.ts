@@ -21,6 +21,8 @@ export interface PeerIdentity {
   readonly supportedVersion?: number | undefined;
   /** The ids of the keys with which the node can decrypt records. Undefined if it has none. */
   readonly keyIds?: readonly string[] | undefined;
+  /** Set if a program in the node's process builds its state from this log. */
+  readonly hasStateMachine?: true | undefined;
 }
 
 /** A Raft message, with the parts that the core does not see. */

@@ -16,7 +16,11 @@ async function deletes(settings: (typeof DELETING)[number], isMarked: boolean): 
     if (isMarked) host.disk.put(`data/${STATE_MARK_FILE}`, new Uint8Array());
     simulation.start(host);
   }
+  return deletesUnderLoad(cluster);
+}
 
+async function deletesUnderLoad(cluster: SmallCluster): Promise<boolean> {
+  const { simulation } = cluster;
   for (let count = 0; count < 12; count++) await cluster.append("same", "x".repeat(3000));
   await simulation.runFor(10_000);
 
@@ -28,6 +32,21 @@ async function deletes(settings: (typeof DELETING)[number], isMarked: boolean): 
 describe.each(DELETING)("one of three voters with the settings %j", (settings) => {
   it("deletes nothing if a program has built its state in the directory", async () => {
     expect(await deletes(settings, true)).toBe(false);
+  });
+
+  it("deletes nothing once it has met a member with a program, even if that is down", async () => {
+    const embedded = { savedTo: 0, isLost: false };
+    const cluster = await SmallCluster.started(
+      1,
+      { segmentBytes: 4096, ...settings },
+      { ports: (nodeId, ports) => (nodeId === "n3" ? { ...ports, embedded } : ports) },
+    );
+    const { simulation } = cluster;
+    await simulation.runFor(5000);
+    for (const host of simulation.hosts) simulation.kill(host);
+    for (const nodeId of ["n1", "n2"]) simulation.start(cluster.host(nodeId));
+
+    expect(await deletesUnderLoad(cluster)).toBe(false);
   });
 
   it("deletes in an ordinary directory", async () => {

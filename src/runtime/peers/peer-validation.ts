@@ -107,6 +107,7 @@ export class PeerValidation {
       bootId: this.#bootId,
       supportedVersion: CLUSTER_VERSION,
       keyIds: this.#context.encryption?.keyIds,
+      hasStateMachine: this.#context.embedded && true,
     };
   }
 

@@ -268,6 +268,7 @@ export class Replica implements ReplicaApi {
   orderDueWork(): void {
     this.truncation.cleaner.tick();
     this.features.tier.wake();
+    this.features.stoppedState.learnFromPeers();
 
     if (this.leader.role === "leader") {
       this.rest.reportContacts();

@@ -118,6 +118,8 @@ export interface WireMeeting {
   readonly ends: WireLogEnds | null;
   /** True while the sender is still recovering any of its logs. */
   readonly isStarting: boolean;
+  /** True if a program in the sender's process builds its state from this log. */
+  readonly hasStateMachine: boolean;
 }
 
 export type WireStanding = "STANDING_UNSPECIFIED" | "STRANGER" | "UNREACHED" | "MEMBER" | "REMOVED";

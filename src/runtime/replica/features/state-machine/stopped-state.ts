@@ -2,7 +2,7 @@ import type { Offset } from "../../../../common/brand.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { payloadOf } from "../../../../common/frame.ts";
 import { isDefaultLog } from "../../../../common/log-id.ts";
-import { NO_STATE_FILE } from "../../../../storage/disk/layout.ts";
+import { NO_STATE_FILE, STATE_MARK_FILE } from "../../../../storage/disk/layout.ts";
 import { MarkFile } from "../../../../storage/disk/mark-file.ts";
 import { iterateFrames } from "../../../../wire/records/frame-records.ts";
 import { stateHeadersIn } from "../../../../wire/records/state-pieces.ts";
@@ -31,9 +31,10 @@ const WAITING =
   "may have a program's state: repair the store, or trim the log to give up the records there";
 
 /**
- * Finds out whether a node runs on the directory of a program with a state machine, without that
- * program. Retention and compaction would then destroy the state. The directory's mark says so.
- * Without a mark, only a node that is alone searches its log, so that a cluster never waits for it.
+ * Finds out whether a program that does not run in this node builds its state from the log.
+ * Retention and compaction would then destroy the state. The directory's mark says so, and so does
+ * a member that runs the program. Without either, only a node that is alone searches its log, so
+ * that a cluster never waits for it.
  */
 export class StoppedState {
   readonly #context: ReplicaContext;
@@ -58,6 +59,16 @@ export class StoppedState {
     return this.#search !== undefined && this.#isFound === undefined;
   }
 
+  /** Marks the directory if a member runs the program, because that member may be down later. */
+  learnFromPeers(): void {
+    const { embedded, fileSystem, logRef, options, unexpected, validation } = this.#context;
+    if (this.isFound || embedded !== undefined || !isDefaultLog(logRef)) return;
+    if (!validation.peerIdentities.values().some((peer) => peer?.hasStateMachine)) return;
+
+    this.#isFound = true;
+    new MarkFile(fileSystem, options.dataDirectory, STATE_MARK_FILE).setIfRoom().catch(unexpected);
+  }
+
   /** Warns once if the log has settings that the node ignores for the sake of the state. */
   warnOfSettings(): void {
     if (this.isFound && deletesRecords(settingsInForce(this.#context))) this.#warnOnce(IGNORED);
@@ -70,6 +81,7 @@ export class StoppedState {
 
   /** Whether the log is known to have no such state. If that is unknown, the search begins. */
   allowsDeletion(): boolean {
+    this.learnFromPeers();
     if (this.isFound) return false;
     if (!this.#maySearch()) return true;
     if (this.#isFound === undefined) this.find().catch(this.#context.unexpected);
@@ -78,13 +90,14 @@ export class StoppedState {
 
   /** @throws LogError if the log cannot be read; the next call then tries again */
   async find(): Promise<boolean> {
+    this.learnFromPeers();
     if (this.isFound || !this.#maySearch()) return this.isFound;
 
     this.#search ??= this.#hasState().then(
       (isFound) => {
-        this.#isFound = isFound;
+        this.#isFound ||= isFound;
         this.#searched();
-        return isFound;
+        return this.#isFound;
       },
       (thrown: unknown) => {
         this.#search = undefined;

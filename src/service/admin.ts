@@ -98,6 +98,17 @@ export async function transferLeadership(
   return log.replica().transfer.request(to === "" ? undefined : to);
 }
 
+function keysBesideSegments(log: LogApi): readonly string[] {
+  const { maintenance } = log.replica();
+  // The node does not read the folders that a rescue has kept, so they may need any key.
+  const hasKeptFolder = log
+    .problems()
+    .some(({ kind }) => kind === "cutKept" || kind === "unknownDirectory");
+  return [
+    ...new Set([...maintenance.stateKeys(), ...(hasKeptFolder ? maintenance.nodeKeys() : [])]),
+  ];
+}
+
 export async function segments(
   { log }: ServiceContext,
   page: SegmentsRequest,
@@ -117,7 +128,7 @@ export async function segments(
   return {
     nodeId: log.nodeId,
     ...(page.dryRun && { isDryRun: true }),
-    ...(page.keys === true && { stateKeys: { keyIds: log.replica().maintenance.stateKeys() } }),
+    ...(page.keys === true && { stateKeys: { keyIds: keysBesideSegments(log) } }),
     logStartOffset,
     highWatermark,
     segments: statuses.map(({ segment, goesAtWallMs, keyIds = [], object = "", ...why }) => ({

@@ -4,6 +4,8 @@ import { dirname, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";
 import { neededKeys } from "../../src/cli/directories/needed-keys.ts";
+import { Offset } from "../../src/common/brand.ts";
+import { segments } from "../../src/service/admin.ts";
 import { SimRemoteStore } from "../../src/sim/cluster/remote-store.ts";
 import type { SimDisk } from "../../src/sim/disk/index.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
@@ -50,6 +52,36 @@ describe("the keys that a data directory needs", () => {
     await cluster.until("all have moved", () => log.status().segments.length === 1);
 
     expect(await keysIn(await lastDisk(cluster))).toEqual(aesCipher(keys).keyIds);
+  });
+
+  it("include those of the records that a rescue has cut", async () => {
+    const keys = [testKey(1)];
+    const cluster = await SmallCluster.started(
+      1,
+      {},
+      { nodes: 1, ports: (_, ports) => ({ ...ports, encryption: aesCipher(keys) }) },
+    );
+    const host = cluster.host("n1");
+    await cluster.fill(3);
+    keys.push(testKey(2));
+    await cluster.restarted(stopped(cluster, "n1"));
+    await cluster.simulation.runFor(3000);
+    await cluster.result((await replicaOf(cluster)).maintenance.trim(Offset(3)));
+    const keysOfNode = async () => {
+      const context = host.service?.context ?? expect.unreachable();
+      const request = { keys: true, fromIndex: 0, maxSegments: 0 };
+      const { signal } = new AbortController();
+      return (await cluster.result(segments(context, request, signal, {}))).stateKeys?.keyIds;
+    };
+    const [oldId, newId] = aesCipher(keys).keyIds;
+    expect(await keysOfNode()).toEqual([newId]);
+
+    stopped(cluster, "n1").disk.put("data/cut-3-0123abcd/00000000000000000000.log", Buffer.of(0));
+    await cluster.restarted(host);
+    await cluster.fill(1);
+
+    expect(new Set(await keysOfNode())).toEqual(new Set([oldId, newId]));
+    await expect(keysIn(await lastDisk(cluster))).rejects.toThrow(/cut-3-0123abcd/);
   });
 
   it("are not listed if a log or an entry cannot be read", async () => {

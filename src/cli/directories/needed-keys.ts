@@ -4,10 +4,11 @@ import { exactName } from "../../common/partition-name.ts";
 import { keysOf } from "../../runtime/replica/features/encryption/encryption.ts";
 import { stateKeys } from "../../runtime/replica/features/encryption/stored-texts.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
+import { isKeptCut, join } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
 import { Journals } from "../../storage/recovery/journal-scan.ts";
-import { storedLogs } from "../../storage/recovery/stored-logs.ts";
+import { namesIn, type StoredLog, storedLogs } from "../../storage/recovery/stored-logs.ts";
 import { type ClusterArguments, withClient } from "../connection/cluster-client.ts";
 import { askEveryLog } from "../connection/cluster-logs.ts";
 import { logsIn } from "./directory-logs.ts";
@@ -39,8 +40,16 @@ export async function neededKeys(
 async function allIn(directory: string): Promise<KeysOfLogs> {
   const all: KeysOfLogs = new Map();
   const journals = new Journals(nodeFileSystem);
-  const lost = (await storedLogs(nodeFileSystem, directory)).findings.find(isCorruption);
+  const stored = await storedLogs(nodeFileSystem, directory);
+  const lost = stored.findings.find(isCorruption);
   if (lost !== undefined) throw unreadable(`the log in ${lost.file}`);
+
+  const kept = await keptFolder(directory, stored.all);
+  if (kept !== undefined) {
+    throw new LogError("INVALID_ARGUMENT", `the keys of the records in ${kept} are not known`, {
+      hint: "remove no key until you have saved those records and deleted that folder",
+    });
+  }
 
   for (const { name, path } of await logsIn(directory)) {
     const log = `the log ${name} in ${path}`;
@@ -60,6 +69,18 @@ async function allIn(directory: string): Promise<KeysOfLogs> {
   }
 
   return all;
+}
+
+/** Returns a folder with records that belong to no log, such as one that a rescue has kept. */
+async function keptFolder(
+  directory: string,
+  logs: readonly StoredLog[],
+): Promise<string | undefined> {
+  for (const path of [directory, ...logs.map((log) => log.path)]) {
+    const cut = (await namesIn(nodeFileSystem, path))?.find(isKeptCut);
+    if (cut !== undefined) return join(path, cut);
+  }
+  return logs.find(({ identity, state }) => identity !== undefined && state === undefined)?.path;
 }
 
 function unreadable(what: string): LogError {

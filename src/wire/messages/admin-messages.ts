@@ -297,7 +297,8 @@ export interface SegmentsResponse {
 
 /**
  * The encryption keys that a log needs even without records: its current key, and those of stored
- * names, metadata and errors.
+ * names, metadata and errors. While the node has a folder that a rescue has kept, these are all its
+ * keys.
  */
 export interface WireStateKeys {
   readonly keyIds: readonly string[];

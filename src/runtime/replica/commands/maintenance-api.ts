@@ -48,6 +48,8 @@ export interface MaintenanceApi {
   ): readonly SegmentRetention[];
   /** Returns the encryption keys that the log needs even without records. */
   stateKeys(): readonly string[];
+  /** Returns all encryption keys that the node has. */
+  nodeKeys(): readonly string[];
   snapshots(): SnapshotStatus;
   /** Returns the bytes that the segments take on this node's disk. */
   diskBytes(): number;

@@ -217,6 +217,10 @@ export class MaintenanceCommands implements MaintenanceApi {
     return stateKeys(state);
   }
 
+  nodeKeys(): readonly string[] {
+    return this.#context.encryption?.keyIds ?? [];
+  }
+
   diskBytes(): number {
     const { compacted, log } = this.#context;
     return diskBytesOf([...compacted.segments(), ...log.segments()]);

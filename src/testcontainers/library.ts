@@ -13,7 +13,7 @@ function load(): typeof Testcontainers {
     require.resolve("testcontainers");
   } catch (cause) {
     const message = "balsa/testcontainers needs the package testcontainers, which is not installed";
-    const hint = "run `npm install --save-dev testcontainers@11`";
+    const hint = "run `npm install --save-dev testcontainers`";
     throw new LogError("UNAVAILABLE", message, { hint, cause });
   }
   return require("testcontainers") as typeof Testcontainers;

@@ -1,5 +1,9 @@
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
+import {
+  MAX_KAFKA_POSITIONS,
+  NEW_GROUPS_SHARE,
+} from "../../src/runtime/replica/features/cursors/position-quota.ts";
 import { measureLags } from "../../src/service/group-lags.ts";
 import { fakePositions } from "./fake-positions.ts";
 import { GroupMember } from "./group-member.ts";
@@ -150,6 +154,24 @@ describe("an unused Kafka group", () => {
     ];
     expect(await namesAfter(6 * 24)).toEqual(["overtaken", "yearly"]);
     expect(await namesAfter(360 * 24)).toEqual(["yearly"]);
+  });
+
+  it("stays if those that were unused for longer make enough room", async () => {
+    const { cluster, replica } = await started();
+    const commit = (groups: typeof replica.cursors.kafkaGroups, name: string, offset: number) =>
+      cluster.result(groups.commit(name, new Map([["", offset]])));
+    await commit(replica.cursors.kafkaGroups, "monthly", 1);
+    for (let at = 0; at < 300; at++) await commit(replica.cursors.kafkaGroups, `junk-${at}`, 1);
+    await commit(await groupsAfter(cluster, 300 * 24), "monthly", 2);
+
+    const groups = await groupsAfter(cluster, 10 * 24);
+    const nearlyCrowded = (MAX_KAFKA_POSITIONS * NEW_GROUPS_SHARE) / 2 - 200;
+    fakePositions((await cluster.leadingLog()).replica(), nearlyCrowded);
+    await cluster.result(groups.expire([]));
+
+    const names = [...(await cluster.result(groups.all())).keys()];
+    expect(names).toContain("monthly");
+    expect(names).not.toContain("junk-0");
   });
 
   it("is kept for seven days from its last run if the room for positions is short", async () => {

@@ -309,7 +309,10 @@ export class KafkaGroups implements KafkaGroupsApi {
     // The log may still store a member list for a group that has no members, for example after a
     // failed write. Such lists are deleted.
     const leftOver = generationsOf(stampedCursors).filter(({ hash }) => !attended.has(hash));
-    const ids = cursorsOf(stampedCursors).map(({ id }) => id);
+    // The positions that were unused for longest come first, because they may make enough room.
+    const ids = cursorsOf(stampedCursors)
+      .toSorted((one, other) => one.usedMs - other.usedMs)
+      .map(({ id }) => id);
 
     do {
       await this.#changes.propose((cursors) => {

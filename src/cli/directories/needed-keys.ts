@@ -80,7 +80,7 @@ async function keptFolder(
     const cut = (await namesIn(nodeFileSystem, path))?.find(isKeptCut);
     if (cut !== undefined) return join(path, cut);
   }
-  return logs.find(({ identity, state }) => identity !== undefined && state === undefined)?.path;
+  return logs.find(({ state }) => state === undefined)?.path;
 }
 
 function unreadable(what: string): LogError {

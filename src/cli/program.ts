@@ -1,4 +1,5 @@
 import type { Argv, CommandModule } from "yargs";
+import { exactName } from "../common/partition-name.ts";
 import { packageVersion } from "../server/package-files.ts";
 import {
   argumentsOf,
@@ -150,12 +151,20 @@ function commandModule(
       if (reordered !== undefined) return runAgain(line, reordered);
 
       const command = await load();
-      if ("endpoints" in command.flags) {
-        args = { ...args, connection: ClusterConnection.forCommand(args ?? {}) };
-      }
+      const connection =
+        "endpoints" in command.flags ? ClusterConnection.forCommand(args ?? {}) : undefined;
+      if (connection !== undefined) args = { ...args, connection };
       // Other commands go through all logs, and their --log only narrows that.
       if (command.flags["log"] === logFlag.log) line.log = commandLogOf(args ?? {});
-      await command.run(args as never);
+
+      try {
+        await command.run(args as never);
+      } finally {
+        // The commands that an error advises would refuse the name of a whole topic.
+        if (line.log !== undefined && connection?.splitTopics.has(line.log.name)) {
+          line.log = { ...line.log, name: exactName(line.log.name) };
+        }
+      }
     },
   };
 }

@@ -114,6 +114,11 @@ export class LogHandle implements Log {
     this.admin = createAdmin(context);
   }
 
+  /** Whether the calls of this handle have shown that its topic has several partitions. */
+  static hasPartitions(log: Log): boolean {
+    return #context in log && log.#context.binding.nameInHints !== log.name;
+  }
+
   get name(): string {
     return this.#context.binding.name;
   }

@@ -42,6 +42,10 @@ describe("a log with partitions, whose name begins with a dash", () => {
     expect(await run("tail --log=-t@2 -e")).toBe("b\nc\n");
   });
 
+  it("names partition 0 in the advice of a command that has used only that", async () => {
+    expect(await run("why segment nothing --log=-t", 3)).toContain("segments list --log=-t@0`");
+  });
+
   it("moves a Kafka group in all partitions or in one, and adds up its lag", async () => {
     await run("group seek g --create --kafka --topic=-t --to start");
     expect(await run("group list --log=-t")).toMatch(/\ng +0 +3 .* -t +kafka .* 3\n/);

@@ -286,6 +286,7 @@ class AppendRun {
   async #all(log: Log, signal: AbortSignal): Promise<void> {
     const args = this.#args;
     const { importRecords } = await import("../../client/producer/import.ts");
+    const { LogHandle } = await import("../../client/log.ts");
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
 
@@ -310,6 +311,7 @@ class AppendRun {
       onAcknowledged: (acks, size) => this.#acknowledged(acks, size),
     }).finally(stopProgress);
     this.#result = result;
+    if (LogHandle.hasPartitions(log)) args.connection.splitTopics.add(log.name);
 
     // An open stdin would keep the process running.
     if (args.value.length === 0) process.stdin.destroy();

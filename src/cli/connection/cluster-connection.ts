@@ -35,7 +35,7 @@ type Nodes = readonly WireNodeStatus[];
 export class ClusterConnection {
   /** The ids of logs by name. A command resolves a name once, so all its calls mean one log. */
   readonly logIds = new Map<string, LogId>();
-  /** The names among those that `logIdOf` has resolved which have several partitions. */
+  /** The logs of which the command has learned that they have several partitions. */
   readonly splitTopics = new Set<string>();
   #args: IdentityArguments;
   readonly #tokenFiles: TokenFiles;

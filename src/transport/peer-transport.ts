@@ -21,7 +21,7 @@ export interface PeerIdentity {
   readonly supportedVersion?: number | undefined;
   /** The ids of the keys with which the node can decrypt records. Undefined if it has none. */
   readonly keyIds?: readonly string[] | undefined;
-  /** Set if a program in the node's process builds its state from this log. */
+  /** Set if the node knows that a program builds its state from this log. */
   readonly hasStateMachine?: true | undefined;
 }
 

@@ -236,7 +236,7 @@ describe("a check finds", () => {
       "a node without the state machine of the others",
       "state",
       cluster({ metrics: { n1: "balsa_embedded_state_lost 0\n", n2: DISK } }),
-      "warning: n2 runs without the program: when it leads, nothing protects the state",
+      "warning: n2 runs without the program: as the leader, it obeys any trim",
     ],
     [
       "that no node leads",

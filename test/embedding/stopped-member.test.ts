@@ -49,6 +49,20 @@ describe.each(DELETING)("one of three voters with the settings %j", (settings) =
     expect(await deletesUnderLoad(cluster)).toBe(false);
   });
 
+  it("deletes nothing beside a member whose directory has the mark, and says so", async () => {
+    const cluster = await SmallCluster.started(1, { segmentBytes: 4096, ...settings });
+    const { simulation } = cluster;
+    const leader = await cluster.leader();
+    const marked = simulation.hosts.find(({ nodeId }) => nodeId !== leader.nodeId)!;
+    simulation.kill(marked);
+    marked.disk.put(`data/${STATE_MARK_FILE}`, new Uint8Array());
+    simulation.start(marked);
+    await simulation.runFor(5000);
+
+    expect(await deletesUnderLoad(cluster)).toBe(false);
+    expect(leader.defaultLog.problems()).toMatchObject([{ kind: "settingsIgnored" }]);
+  });
+
   it("deletes in an ordinary directory", async () => {
     expect(await deletes(settings, false)).toBe(true);
   });

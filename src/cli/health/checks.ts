@@ -156,7 +156,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
       if (!isEmbedded(page)) {
         return [
           warning(
-            `${nodeId} runs without the program: when it leads, nothing protects the state`,
+            `${nodeId} runs without the program: as the leader, it obeys any trim`,
             "start it by the program that the other nodes run",
           ),
         ];

@@ -128,6 +128,10 @@ export const PROBLEM_KINDS = {
       "remove that cause, or give the topic its earlier settings: " +
       "until then, retention and compaction by size or age pause in this partition",
   },
+  settingsIgnored: {
+    severity: "warning",
+    fix: "unset them, or give up the state as docs/reference/embedding.md shows",
+  },
   sourceUnreadable: {
     severity: "warning",
     fix: "remove that cause: until then this node leaves the leadership of this log to the others",

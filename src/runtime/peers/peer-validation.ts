@@ -1,5 +1,6 @@
 import type { NodeId, Term } from "../../common/brand.ts";
 import { CLUSTER_VERSION } from "../../common/cluster-version.ts";
+import { isDefaultLog } from "../../common/log-id.ts";
 import type { CatalogueIds } from "../../common/log-id.ts";
 import type { Member } from "../../common/membership.ts";
 import { randomHex } from "../../common/ports.ts";
@@ -68,10 +69,11 @@ export class PeerValidation {
   /** The last reason for which each peer was refused, so that it is traced only once. */
   readonly #refused = new Map<NodeId, string>();
   readonly #acceptedBy = new Map<NodeId, string | undefined>();
+  #hasStateMachine: boolean;
 
   constructor(
     context: LogContext,
-    directory: Pick<LogDirectory, "identity" | "hardState" | "disks" | "held">,
+    directory: Pick<LogDirectory, "identity" | "hardState" | "disks" | "held" | "hasStateMark">,
     events: ValidationEvents,
   ) {
     this.#context = context;
@@ -81,6 +83,7 @@ export class PeerValidation {
     this.#events = events;
     this.#bootId = context.defaultLog?.bootId ?? randomHex(context.random, BOOT_ID_BYTES);
     this.#reviewed = context.members.peers;
+    this.#hasStateMachine = context.embedded !== undefined || directory.hasStateMark;
 
     this.marks = new DiskMarks(context, directory, this.#answering, {
       ...events,
@@ -107,7 +110,7 @@ export class PeerValidation {
       bootId: this.#bootId,
       supportedVersion: CLUSTER_VERSION,
       keyIds: this.#context.encryption?.keyIds,
-      hasStateMachine: this.#context.embedded && true,
+      hasStateMachine: this.#hasStateMachine || undefined,
     };
   }
 
@@ -194,6 +197,7 @@ export class PeerValidation {
 
     if (answered) {
       this.#answering.set(nodeId, peer);
+      if (peer.hasStateMachine && isDefaultLog(this.#context.logRef)) this.#hasStateMachine = true;
       this.marks.processChanged(nodeId);
     }
 
@@ -291,6 +295,11 @@ export class PeerValidation {
       this.marks.reviewAdmission(peer);
       if (!this.marks.isSettled(peer)) this.handshakes.soon(peer);
     }
+  }
+
+  /** Whether this node or a member has known a program that builds its state from this log. */
+  get hasStateMachine(): boolean {
+    return this.#hasStateMachine;
   }
 
   /** The identity of each other member's current process, or undefined if it has not answered. */

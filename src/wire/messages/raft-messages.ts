@@ -118,7 +118,7 @@ export interface WireMeeting {
   readonly ends: WireLogEnds | null;
   /** True while the sender is still recovering any of its logs. */
   readonly isStarting: boolean;
-  /** True if a program in the sender's process builds its state from this log. */
+  /** True if the sender knows that a program builds its state from this log. */
   readonly hasStateMachine: boolean;
 }
 

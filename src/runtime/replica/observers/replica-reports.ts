@@ -22,6 +22,7 @@ import type { Queues } from "../features/queues/queues.ts";
 import type { CompactedKeys } from "../features/compaction/compacted-keys.ts";
 import type { LogReader } from "../reads/log-reader.ts";
 import type { ReplicaContext } from "../replica-context.ts";
+import type { StoppedState } from "../features/state-machine/stopped-state.ts";
 import type { FileRepair } from "../repair/file-repair.ts";
 import type { Settings } from "../settings.ts";
 import type { SnapshotSender } from "../snapshots/sender.ts";
@@ -48,6 +49,7 @@ interface ReplicaParts {
 interface ReplicaTasks {
   readonly keyRetirement: KeyRetirement;
   readonly purgeDeadline: PurgeDeadline;
+  readonly stoppedState: StoppedState;
   readonly tier: RemoteTier;
 }
 
@@ -103,6 +105,7 @@ export class ReplicaReports {
       tooManyKeys: this.#parts.compactedKeys.overflow,
       followerBehind: this.#parts.snapshotSender.followers.problem,
       settingsBlocked: this.#parts.settings.obstacle,
+      settingsIgnored: this.#tasks.stoppedState.problem,
       queueSpace: this.#parts.queues.spaceProblem,
       clock: leadsCluster ? this.#context.time.wrongClocks : undefined,
       keyMissing: this.#tasks.keyRetirement.missingKeys,

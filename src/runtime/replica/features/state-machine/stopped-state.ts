@@ -6,6 +6,7 @@ import { NO_STATE_FILE, STATE_MARK_FILE } from "../../../../storage/disk/layout.
 import { MarkFile } from "../../../../storage/disk/mark-file.ts";
 import { iterateFrames } from "../../../../wire/records/frame-records.ts";
 import { stateHeadersIn } from "../../../../wire/records/state-pieces.ts";
+import { PROBLEM_KINDS } from "../../../observers/problems.ts";
 import { deletesRecords } from "./embedded-state.ts";
 import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReadApi } from "../../reads/read-api.ts";
@@ -24,7 +25,7 @@ const SHORT_SEARCH_BYTES = 4 << 20;
 
 const IGNORED =
   "this node ignores retention and compaction, because a program of createNode builds its state " +
-  "from the log: unset them, or give up the state as docs/reference/embedding.md shows";
+  "from the log";
 
 const WAITING =
   "retention and compaction wait in the default log, because the remote store cannot be read and " +
@@ -32,9 +33,9 @@ const WAITING =
 
 /**
  * Finds out whether a program that does not run in this node builds its state from the log.
- * Retention and compaction would then destroy the state. The directory's mark says so, and so does
- * a member that runs the program. Without either, only a node that is alone searches its log, so
- * that a cluster never waits for it.
+ * Retention and compaction would then destroy the state. The directory's mark says so, and the
+ * members pass that on. Without a mark, only a node that is alone searches its log, so that a
+ * cluster never waits for it.
  */
 export class StoppedState {
   readonly #context: ReplicaContext;
@@ -59,19 +60,24 @@ export class StoppedState {
     return this.#search !== undefined && this.#isFound === undefined;
   }
 
-  /** Marks the directory if a member runs the program, because that member may be down later. */
+  /** Marks the directory if a member knows of the program, since that member may be down later. */
   learnFromPeers(): void {
-    const { embedded, fileSystem, logRef, options, unexpected, validation } = this.#context;
-    if (this.isFound || embedded !== undefined || !isDefaultLog(logRef)) return;
-    if (!validation.peerIdentities.values().some((peer) => peer?.hasStateMachine)) return;
+    const { embedded, fileSystem, options, unexpected, validation } = this.#context;
+    if (this.isFound || embedded !== undefined || !validation.hasStateMachine) return;
 
     this.#isFound = true;
     new MarkFile(fileSystem, options.dataDirectory, STATE_MARK_FILE).setIfRoom().catch(unexpected);
   }
 
-  /** Warns once if the log has settings that the node ignores for the sake of the state. */
+  /** Says if the log has settings that the node ignores for the sake of the state. */
+  get problem(): string | undefined {
+    return this.isFound && deletesRecords(settingsInForce(this.#context)) ? IGNORED : undefined;
+  }
+
+  /** Warns once of the problem, because nobody runs `balsa check` for the log of `open`. */
   warnOfSettings(): void {
-    if (this.isFound && deletesRecords(settingsInForce(this.#context))) this.#warnOnce(IGNORED);
+    const { problem } = this;
+    if (problem !== undefined) this.#warnOnce(`${problem}: ${PROBLEM_KINDS.settingsIgnored.fix}`);
   }
 
   #warnOnce(warning: string): void {

@@ -44,9 +44,16 @@ const WITH_ONE_NODE = RELEASES.filter(({ clusterVersion, commit }, at) =>
     ? commit === LAST_RELEASE.commit
     : clusterVersion !== RELEASES[at - 1]?.clusterVersion,
 ).map(({ commit }) => commit);
-const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4"];
+const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4", "1204edf9"];
 /** The first tier restores a backup of each format, and one of the last release. */
-const WITH_BACKUPS = ["58ebfe4e", "daa994e0", "727ea1a4", "1a9a60fe", LAST_RELEASE.commit];
+const WITH_BACKUPS = [
+  "58ebfe4e",
+  "daa994e0",
+  "727ea1a4",
+  "1a9a60fe",
+  "1204edf9",
+  LAST_RELEASE.commit,
+];
 
 const OPENED = CLUSTERS.filter(({ cluster, commit }) =>
   byTier((cluster.size === 1 ? WITH_ONE_NODE : WITH_THREE_NODES).includes(commit), true),

@@ -1,3 +1,5 @@
+import { readFileSync } from "node:fs";
+
 export interface Release {
   readonly commit: string;
   readonly name: string;
@@ -19,9 +21,15 @@ export const RELEASES: readonly Release[] = [
   { commit: "1333caec", name: "0.9.0", clusterVersion: 13 },
   { commit: "965dfad4", name: "0.10.0", clusterVersion: 13 },
   { commit: "060957ad", name: "0.11.0", clusterVersion: 13 },
+  { commit: "1204edf9", name: "0.12.0", clusterVersion: 14 },
 ];
 
-export const LAST_RELEASE = RELEASES.at(-1) as Release;
+const CHANGELOG = readFileSync(new URL("../../../CHANGELOG.md", import.meta.url), "utf8");
+/** The changelog begins with this build: either a release's name, or "Unreleased". */
+const [, THIS_BUILD] = /^## ([^:\s]+)/m.exec(CHANGELOG) ?? [];
+
+/** The release from which users upgrade to this build. */
+export const LAST_RELEASE = RELEASES.findLast(({ name }) => name !== THIS_BUILD) as Release;
 
 /** The first release whose sample has each feature. */
 const FIRST_WITH = {
@@ -36,6 +44,8 @@ const FIRST_WITH = {
   embeddedState: "50c5a4a1",
   divergedState: "2fdcd24d",
   open: "205b0aab",
+  copiedLogs: "1204edf9",
+  lz4: "1204edf9",
 } as const;
 
 export function has(release: Release, feature: keyof typeof FIRST_WITH): boolean {

@@ -38,9 +38,10 @@ export function archiveOf({ commit }: Release): string {
 /** Returns the configuration of a cluster of the sample in `folder`. */
 export function configOf(release: Release, cluster: SampleCluster, folder: string): ConfigOptions {
   const remote = { "remote.storage.location": join(folder, cluster.name, "store") };
+  const codec = has(release, "lz4") ? "lz4" : "deflate";
   const settings = {
     plain: {},
-    compressed: { ...remote, "log.compression.type": "deflate" },
+    compressed: { ...remote, "log.compression.type": codec },
     encrypted: { ...remote, "encryption.key.file": join(folder, "keys") },
   };
   return { kafka: has(release, "queues"), settings: settings[cluster.stored] };

@@ -82,11 +82,13 @@ export async function writeCluster(writing: Writing, cluster: SampleCluster): Pr
     if (has(release, "partitions")) await reminders.round(old);
   };
   await fillLogs({ client, old, release, cluster });
+  if (has(release, "copiedLogs")) await run(nodes, build.program, "log", "copy", "prices", "copy");
   await round();
   await using _worker = has(release, "queues") ? await openJobs(client) : undefined;
 
   const hasBackup = has(release, "backups");
-  if (hasBackup) await backUp(nodes, build.program);
+  const backups = join(nodes.directory, "backups");
+  if (hasBackup) await run(nodes, build.program, "backup", "create", backups);
   const backedUp = hasBackup ? await contentsOf(client, old, release) : undefined;
   if (has(release, "queues")) await eventually("a key file", () => hasKeyFile(nodes));
   await round();
@@ -127,10 +129,11 @@ async function changeMembers({ admin }: Client, peerAddress: string): Promise<vo
   );
 }
 
-async function backUp({ directory, endpoints }: ProcessCluster, program: string): Promise<void> {
-  const words = ["backup", "create", join(directory, "backups"), "--endpoints", endpoints.join()];
-  const { code, stderr } = await balsa([...words, "--timeout", "4m"], { program });
-  if (code !== 0) throw new Error(`the backup has failed: ${stderr}`);
+/** Runs a command of the release's program against the nodes. */
+async function run({ endpoints }: ProcessCluster, program: string, ...words: string[]) {
+  const flags = ["--endpoints", endpoints.join(), "--timeout", "4m"];
+  const { code, stderr } = await balsa([...words, ...flags], { program });
+  if (code !== 0) throw new Error(`balsa ${words.join(" ")} has failed: ${stderr}`);
 }
 
 function hasKeyFile(nodes: ProcessCluster): boolean {

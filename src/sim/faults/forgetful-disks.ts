@@ -198,15 +198,21 @@ function loseHardState(injection: FaultInjection): void {
   noteLoss(injection, host, "hard state lost", { ...lossOf(host, log), ...mayHalt });
 }
 
-/** Returns true if the disk still has segments that the log has already dropped. */
-function deletesSegments(host: SimHost, log: SimLog): boolean {
+/**
+ * Returns true if the disk still has a file of a segment that the log has already dropped. An index
+ * that is left alone looks as if its segment was lost.
+ */
+export function deletesSegments(host: SimHost, log: SimLog): boolean {
   const kept = new Set(
     log
       .on(host)
       ?.status()
       .segments.map(({ file }) => file),
   );
-  return log.filesOn(host).some((path) => path.endsWith(".log") && !kept.has(nameOf(path)));
+  return log
+    .filesOn(host)
+    .map((path) => nameOf(path).replace(/\.index$/, ".log"))
+    .some((name) => name.endsWith(".log") && !kept.has(name));
 }
 
 function loseLog(injection: FaultInjection): void {

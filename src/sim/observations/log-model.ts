@@ -132,9 +132,13 @@ export class LogModel {
 
 function applyDeal(queue: Queue | undefined, deal: Deal): void {
   if (queue === undefined) return;
-  const { close, lostTo = 0, next, open, release } = deal;
+  const { close, lostTo = 0, next, open, release, runAt } = deal;
   for (const { offset, step } of release) if (step === "park") queue.parked.add(offset);
   for (const offset of Object.values(close).flat()) queue.open.delete(offset);
-  for (const offset of open) queue.open.add(offset);
+  for (const [at, offset] of open.entries()) {
+    queue.open.add(offset);
+    // A text in place of the job's time says why the job begins as a parked one.
+    if (typeof runAt?.[at] === "string") queue.parked.add(offset);
+  }
   queue.next = Math.max(queue.next, next, lostTo);
 }

@@ -167,6 +167,8 @@ export interface KnownDeletions {
 export interface IncomingApi {
   /** The number of partitions whose files wait on this disk for their log. */
   readonly count: number;
+  /** Whether this node has keys with which it could decrypt such files. */
+  readonly hasKeys: boolean;
   /**
    * Checks that this node could serve the log. Unless `onlyChecks` is set, it then takes each
    * partition as far as its files allow, and returns the steps that they have reached.

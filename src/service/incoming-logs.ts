@@ -1,6 +1,6 @@
 // This file serves the calls with which `balsa restore --as` and `balsa log copy` add a log.
 import { LogError } from "../common/errors.ts";
-import { checkTopicName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { checkTopicName } from "../common/log-id.ts";
 import type * as admin from "../wire/messages/admin-messages.ts";
 import type { ServiceContext } from "./context.ts";
 import { type Caller, may, waitForLeaders } from "./logs.ts";
@@ -30,18 +30,15 @@ export async function publishLog(
 ): Promise<admin.PublishLogResponse> {
   const { node } = context;
   const log = described(given);
-  const cipherIds = log.partitions.flatMap(({ cipherId }) => cipherId || []);
-  if (cipherIds.length > 0) await checkDecryption(context, cipherIds, caller);
+  if (node.incoming.hasKeys) checkDecryption(caller);
 
   const { created, voters } = await node.catalogue.publish(log, onlyChecks);
   if (created !== undefined && !onlyChecks) {
     await waitForLeaders(context, created, log.token, signal);
   }
 
-  const mayDecrypt = (id: string): boolean =>
-    id === "" ? may(caller, "inspect", DEFAULT_LOG_NAME) : cipherIds.includes(id);
-  const names = encryptedNames.map(({ cipherId, hash, text }) =>
-    mayDecrypt(cipherId) ? (node.incoming.decryptName(text, hash, cipherId) ?? "") : "",
+  const names = encryptedNames.map(
+    ({ cipherId, hash, text }) => node.incoming.decryptName(text, hash, cipherId) ?? "",
   );
   return { id: created?.id ?? "", voters, names };
 }
@@ -53,24 +50,15 @@ function described(log: admin.WireIncomingLog | null): admin.WireIncomingLog {
 }
 
 /**
- * The new log shows the records of encrypted files, so the caller must be allowed to read the log
- * that they come from. If the cluster has no such log, it could have had any name.
+ * The nodes decrypt whatever files the new log begins with, and cannot tell which log wrote them:
+ * a log shares its `cipherId` with all its copies, also with deleted ones.
  */
-async function checkDecryption(
-  { node }: ServiceContext,
-  cipherIds: readonly string[],
-  caller: Caller,
-): Promise<void> {
+function checkDecryption(caller: Caller): void {
   // Only a right to all logs covers the empty name.
   if (may(caller, "read", "")) return;
-
-  const logs = await node.catalogue.list("linearizable");
-  const isReadable = (id: string): boolean =>
-    logs.some((log) => log.id === id && may(caller, "read", log.name));
-  if (cipherIds.every(isReadable)) return;
   throw new LogError(
     "PERMISSION_DENIED",
-    "the files are encrypted, and this call needs the right read to the log that wrote them",
-    { hint: "if that log was deleted or is in another cluster, it needs the right read:*" },
+    "the cluster encrypts its records, so restoring or copying a log needs the right read:*",
+    { hint: "the nodes would decrypt the files of any log: use a certificate with that right" },
   );
 }

@@ -124,6 +124,10 @@ export class IncomingLogs implements IncomingApi {
     });
   }
 
+  get hasKeys(): boolean {
+    return this.#defaultLog.context.encryption !== undefined;
+  }
+
   decryptName(text: string, hash: string, cipherId: LogId = DEFAULT_LOG.id): string | undefined {
     return this.#defaultLog.context.encryption?.forLog(cipherId).decryptName(text, hash);
   }

@@ -35,6 +35,7 @@
  * - 14: logs that begin with the files of another log.
  * - 14: files that are compressed with lz4.
  * - 14: `control: consumerLogs` lists the logs with queues, without `retention.keep.unprocessed`.
+ * - 15: `control: open` with `filter`: the keys that a group reads.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -60,4 +61,5 @@ export const SINCE_VERSION = {
   copiedLogs: 14,
   queueLogs: 14,
   lz4: 14,
+  groupFilters: 15,
 } as const;

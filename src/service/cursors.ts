@@ -9,6 +9,7 @@ import type {
   CursorStatus,
   GroupPlace,
 } from "../runtime/replica/features/cursors/cursors-api.ts";
+import { filterText } from "../runtime/replica/features/cursors/group-filter.ts";
 import type { KafkaGroupsApi } from "../runtime/replica/features/cursors/kafka-groups-api.ts";
 import type { SourceId } from "../statemachine/cursors.ts";
 import { accept, type ServerCall, type ServerDuplex } from "../wire/call-network.ts";
@@ -97,7 +98,7 @@ export async function names(
 /** Handles `SeekGroup`: sets the position of a consumer group. */
 export async function seekGroup(
   context: ServiceContext,
-  { create = false, group, kafkaGroup, nextOffset, sourceId }: SeekGroupRequest,
+  { create = false, group, kafkaGroup, newFilter, nextOffset, sourceId }: SeekGroupRequest,
   _signal: AbortSignal,
   call: ServerCall,
 ): Promise<object> {
@@ -105,9 +106,8 @@ export async function seekGroup(
   if (kafkaGroup === undefined) {
     const source = checkedSource(context, group, sourceId, call);
     if (!create) await requireGroup(log, "group", group);
-    await log
-      .replica()
-      .cursors.seek(group, nextOffset as Offset, source, onlyObserves(node, source, call));
+    const observes = onlyObserves(node, source, call);
+    await log.replica().cursors.seek(group, nextOffset as Offset, source, { newFilter, observes });
   } else {
     const topic = checkedTopic(node, kafkaGroup, sourceId ?? DEFAULT_LOG.id, call);
     checkKafkaGroup(context, kafkaGroup, "read", call);
@@ -223,6 +223,7 @@ class GroupStream {
       firstMayRise,
       source,
       observes: onlyObserves(this.#context.node, source, this.#call),
+      filter: join.filter ? filterText(join.filter) : undefined,
       activated: (opened) => this.#activated(opened, source),
       ended: (reason) => this.#end(reason),
     });

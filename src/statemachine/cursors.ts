@@ -65,6 +65,8 @@ export interface OpenedCursor {
   readonly source?: SourceId | undefined;
   /** The metadata that a Kafka consumer has committed together with its offset. */
   readonly metadata?: StoredText | undefined;
+  /** Identifies the keys that a group reads. It is missing until a member has stated them. */
+  readonly filter?: StoredText | undefined;
 }
 
 /** A named producer or a consumer group: a name with an epoch and a position. */
@@ -264,9 +266,10 @@ export class CursorTable {
   }
 
   *ciphertexts(): Iterable<Ciphertext> {
-    for (const { encrypted, hash, metadata, name } of this.#cursors.values()) {
+    for (const { encrypted, filter, hash, metadata, name } of this.#cursors.values()) {
       if (encrypted) yield { hash, text: name };
       if (metadata?.encrypted === true) yield { hash, text: metadata.text };
+      if (filter?.encrypted === true) yield { hash, text: filter.text };
     }
     for (const generation of this.#generations.values()) if (generation.encrypted) yield generation;
   }
@@ -276,10 +279,15 @@ export class CursorTable {
       stored?.encrypted === true ? replacementOf(change, stored.text) : undefined;
     for (const cursor of this.#cursors.values()) {
       const name = replacement({ encrypted: cursor.encrypted, text: cursor.name });
-      const text = replacement(cursor.metadata);
-      if (name === undefined && text === undefined) continue;
-      const metadata = text === undefined ? {} : { metadata: { encrypted: true, text } };
-      this.#put({ ...cursor, name: name ?? cursor.name, ...metadata });
+      const metadata = replacement(cursor.metadata);
+      const filter = replacement(cursor.filter);
+      if ((name ?? metadata ?? filter) === undefined) continue;
+      this.#put({
+        ...cursor,
+        name: name ?? cursor.name,
+        ...(metadata !== undefined && { metadata: { encrypted: true, text: metadata } }),
+        ...(filter !== undefined && { filter: { encrypted: true, text: filter } }),
+      });
     }
     for (const generation of this.#generations.values()) {
       const text = replacement(generation);
@@ -391,7 +399,7 @@ export function nameControlFields({ forgets, opened }: Opening): object {
 export function nameControlOf(fields: Record<string, unknown>): CursorControl | undefined {
   const { control, epoch, forgets, id, next } = fields;
   if ((control === "forget" || control === "stop") && isCount(id)) return { control, id };
-  const metadata = metadataIn(fields);
+  const metadata = textIn(fields, "metadata");
   if (control === "position" && isCount(id) && isCount(epoch) && isCount(next)) {
     return metadata && { control, id, epoch, next, ...metadata };
   }
@@ -403,16 +411,19 @@ export function nameControlOf(fields: Record<string, unknown>): CursorControl | 
 }
 
 function openedFields(opened: OpenedCursor): OpenedCursor {
-  const { encrypted, epoch, hash, holder, id, kind, metadata, name, next, source } = opened;
+  const { encrypted, epoch, filter, hash, holder, id, kind, metadata, name, next, source } = opened;
   const rest = { ...(metadata && { metadata }), name, next, ...sourceField(source) };
-  return { encrypted, epoch, hash, holder, id, kind, ...rest };
+  return { encrypted, epoch, ...(filter && { filter }), hash, holder, id, kind, ...rest };
 }
 
-/** Reads the optional field `metadata`. Returns undefined if it is present but invalid. */
-function metadataIn(fields: Record<string, unknown>): Pick<OpenedCursor, "metadata"> | undefined {
-  if (fields["metadata"] === undefined) return {};
-  const metadata = storedTextOf(fields["metadata"]);
-  return metadata && { metadata };
+/** Reads an optional stored text. Returns undefined if it is present but invalid. */
+function textIn<Name extends "filter" | "metadata">(
+  fields: Record<string, unknown>,
+  name: Name,
+): Partial<Record<Name, StoredText>> | undefined {
+  if (fields[name] === undefined) return {};
+  const text = storedTextOf(fields[name]);
+  return text && ({ [name]: text } as Record<Name, StoredText>);
 }
 
 function sourceField(source: SourceId | undefined): Pick<OpenedCursor, "source"> {
@@ -431,8 +442,9 @@ function openedOf(value: unknown): OpenedCursor | undefined {
   }
   if (source !== undefined && source !== DEFAULT_LOG.id && !isLogId(source)) return undefined;
   const opened = { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
-  const metadata = metadataIn(fields);
-  return metadata && { ...opened, ...metadata, ...sourceField(source) };
+  const metadata = textIn(fields, "metadata");
+  const filter = textIn(fields, "filter");
+  return metadata && filter && { ...opened, ...metadata, ...filter, ...sourceField(source) };
 }
 
 /**

@@ -225,6 +225,10 @@ export const seek = defineCommand({
     },
     create: { type: "boolean", describe: "Create the group if it does not exist" },
     "dry-run": { type: "boolean", describe: "Say what would change, and change nothing" },
+    "new-filter": {
+      type: "boolean",
+      describe: "Let the next member give the group another key or key prefix",
+    },
     source: { describe: "The log that a new group reads, if not the one that has the group" },
     topic: {
       read: (text: string) => logNameIn("--topic", text),
@@ -253,7 +257,7 @@ export const seek = defineCommand({
 
     const kafka = args.kafka || args.topic !== undefined;
     await withLog(kafka ? inOnePartition(args) : args, async (log, client) => {
-      const { create, dryRun, group, writeOut } = args;
+      const { create, dryRun, group, newFilter, writeOut } = args;
       const isOffset = typeof from === "object" && "offset" in from;
       const name = printable(group);
 
@@ -266,6 +270,7 @@ export const seek = defineCommand({
           source,
           kafka,
           create,
+          newFilter,
           dryRun,
         });
 

@@ -173,7 +173,14 @@ const SIGNATURES: Signatures<Admin> = {
   seekGroup: [
     true,
     FROM_NAMES,
-    { source: true, kafka: "boolean", create: "boolean", dryRun: "boolean", ...CALL_OPTIONS },
+    {
+      source: true,
+      kafka: "boolean",
+      create: "boolean",
+      newFilter: "boolean",
+      dryRun: "boolean",
+      ...CALL_OPTIONS,
+    },
   ],
   forgetName: [true, true, CALL_OPTIONS],
   segments: [

@@ -69,6 +69,8 @@ export interface SeekGroupOptions extends CallOptions {
   readonly kafka?: boolean | undefined;
   /** If true, a group that does not exist is created. Otherwise the call fails. */
   readonly create?: boolean | undefined;
+  /** If true, the group forgets its `key` and `keyPrefix`, and takes those of its next member. */
+  readonly newFilter?: boolean | undefined;
   /** If true, the call only returns the offset at which the group would continue. */
   readonly dryRun?: boolean | undefined;
 }
@@ -97,7 +99,13 @@ export async function seekGroup(
     await refuseWholeTopic(source, options);
     const sourceId = source === context ? undefined : await logIdOf(source, options);
     const nextOffset = await startOffset(source, from, options);
-    const request = { group, nextOffset, sourceId, create: options.create };
+    const request = {
+      group,
+      nextOffset,
+      sourceId,
+      create: options.create,
+      newFilter: options.newFilter,
+    };
     if (options.dryRun !== true) {
       await callCluster(context, "change", "SeekGroup", request, options);
     }

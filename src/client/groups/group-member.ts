@@ -14,7 +14,7 @@ export interface MemberSettings {
   /** The log that the group reads, which may be the group's own log. */
   readonly source: ClientContext;
   readonly from: From | undefined;
-  /** The records that `{ last }` counts. */
+  /** The records that this member reads, and that `{ last }` counts. */
   readonly keys: KeyFilter | undefined;
   readonly leaseMs: number | undefined;
   /** Called when this member becomes active, for the first time or after a lost connection. */
@@ -131,6 +131,7 @@ export class GroupMember {
       firstOffset: this.#first,
       firstMayRise: typeof from !== "object" || !("offset" in from),
       sourceId,
+      filter: { key: keys?.key, keyPrefix: keys?.prefix },
       memberName: this.#context.processName,
     };
     const stream = new MemberStream(this.#context, address, channel, join, (opened) => {

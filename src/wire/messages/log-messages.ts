@@ -279,6 +279,17 @@ export interface JoinGroup {
    * already deleted. This applies only to a source with retention.keep.unprocessed.
    */
   readonly firstMayRise?: boolean | undefined;
+  /**
+   * The records that this member reads. A group keeps the first filter that a member gives, and
+   * refuses members with another one. A member that leaves this unset is not checked.
+   */
+  readonly filter: WireGroupFilter | null;
+}
+
+/** The fields have the same meaning as in TailRequest. An empty message means all records. */
+export interface WireGroupFilter {
+  readonly key?: Uint8Array | undefined;
+  readonly keyPrefix?: Uint8Array | undefined;
 }
 
 export interface JoinGroupResponse {
@@ -391,6 +402,8 @@ export interface SeekGroupRequest {
   readonly kafkaGroup?: string | undefined;
   /** Unless this is true, the call is refused if the group does not exist. */
   readonly create?: boolean | undefined;
+  /** If true, the group forgets its filter, and takes that of its next member. */
+  readonly newFilter?: boolean | undefined;
 }
 
 export type SeekGroupResponse = object;

@@ -25,14 +25,14 @@ export interface CursorsApi {
    */
   move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
   /** Sets the position of a group. Its members have to join again. */
-  seek(group: string, next: Offset, source?: SourceId, observes?: boolean): Promise<void>;
+  seek(group: string, next: Offset, source?: SourceId, options?: GroupSeek): Promise<void>;
   /**
    * Deletes a named producer or a group. From then on, the leader refuses appends made in its name.
    */
   forget(kind: CursorKind, name: string): Promise<void>;
   /**
    * Adds a member to a group.
-   * @throws LogError if this node is not the leader
+   * @throws LogError if this node is not the leader, or the group has another source or filter
    */
   join(group: string, member: GroupMember): GroupPlace;
   /**
@@ -78,7 +78,8 @@ export interface CursorOpened extends ProducerOpened {
 }
 
 /** A named producer or a group. Its name is undefined if this node lacks the key to decrypt it. */
-export interface CursorStatus extends Omit<Cursor, "encrypted" | "hash" | "holder" | "name"> {
+export interface CursorStatus
+  extends Omit<Cursor, "encrypted" | "filter" | "hash" | "holder" | "name"> {
   readonly name: string | undefined;
 }
 
@@ -107,7 +108,13 @@ export interface CursorOpening {
   readonly source?: SourceId | undefined;
   /** Set if the caller may only inspect the source. */
   readonly observes?: boolean | undefined;
+  /** The `filterText` of the member that opens a group. If omitted, the group keeps its filter. */
+  readonly filter?: string | undefined;
+  /** If true, the group forgets its filter, and takes that of its next member. */
+  readonly newFilter?: boolean | undefined;
 }
+
+export type GroupSeek = Pick<CursorOpening, "newFilter" | "observes">;
 
 /**
  * A program that wants to read for a consumer group. Only one member of a group reads at a time
@@ -134,6 +141,8 @@ export interface GroupMember {
   readonly source?: SourceId | undefined;
   /** Set if the caller may only inspect the source. */
   readonly observes?: boolean | undefined;
+  /** The `filterText` of the keys that the member reads, if it has stated them. */
+  readonly filter?: string | undefined;
   /** Called when this member becomes the one that reads for the group. */
   activated(opened: CursorOpened): void;
   /**

@@ -1,4 +1,5 @@
 import type { Offset } from "../../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { LogError } from "../../../../common/errors.ts";
 import { KAFKA_PRODUCER_IDLE_MS, MAX_RECEIVED_NUMBER } from "../../../../common/limits.ts";
 import { otherSource } from "../../../../common/log-errors.ts";
@@ -19,6 +20,7 @@ import {
   type OpenedCursor,
   type SourceId,
 } from "../../../../statemachine/cursors.ts";
+import type { StoredText } from "../../../../statemachine/kafka-generations.ts";
 import { backlogOf, liveCount, type ReadRange } from "../../../../answers/group-position.ts";
 import { stalledMsOf } from "../../../../answers/stalls.ts";
 import { needsHold, type StoredConsumers } from "../holds/stored-consumers.ts";
@@ -32,13 +34,15 @@ import type {
   CursorStatus,
   GroupMember,
   GroupPlace,
+  GroupSeek,
   ReaderOf,
   StampedCursor,
 } from "./cursors-api.ts";
-import { plainName, storedName } from "../encryption/stored-texts.ts";
+import { plainName, plainText, storedName, storedText } from "../encryption/stored-texts.ts";
 import { Attendance, UNATTENDED_AFTER_MS } from "./attendance.ts";
 import { checkKept, checkName, hashOf, nextOpening } from "./cursor-names.ts";
 import { GroupCoordinator } from "./group-coordinator.ts";
+import { checkFilter } from "./group-filter.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
 import { LagTimestamps } from "./lag-timestamps.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
@@ -131,13 +135,34 @@ export class Cursors implements CursorsApi {
       const { epoch, id } = nextOpening(cursors.lastEpoch, known);
       const text = storedName(this.#context, name, hash);
       const next = opening.next ?? known?.next ?? first;
-      opened = { kind, id, epoch, hash, holder, ...text, next, source };
+      const filter = this.#filterToStore(name, known, opening);
+      opened = { kind, id, epoch, hash, holder, ...text, next, source, filter };
       return [{ control: "open", opened, forgets }];
     });
 
     const { id, epoch, next: continues } = opened as OpenedCursor;
     this.#firstOwnEpoch = Math.min(this.#firstOwnEpoch, epoch);
     return { id, epoch, next: continues, term, barrier: offset };
+  }
+
+  /** Returns the filter that a group has after an opening. Throws if the opening gives another. */
+  #filterToStore(
+    name: string,
+    known: Cursor | undefined,
+    { filter, newFilter = false }: CursorOpening,
+  ): StoredText | undefined {
+    if (newFilter || this.#context.state.clusterVersion < SINCE_VERSION.groupFilters) {
+      return undefined;
+    }
+
+    const stored = this.#filterOf(known);
+    checkFilter(name, known?.next ?? 0, stored, filter);
+    const text = filter ?? stored;
+    return text === undefined ? undefined : storedText(this.#context, text, hashOf("group", name));
+  }
+
+  #filterOf(group: Cursor | undefined): string | undefined {
+    return group?.filter && plainText(this.#context, group.filter, group.hash);
   }
 
   async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
@@ -184,15 +209,17 @@ export class Cursors implements CursorsApi {
     if (!this.#proposals.open) throw this.#context.leader.refusal();
     checkName("group", name);
 
-    const known = this.find("group", name);
-    checkSource(name, known ?? this.#groups.get(name)?.firstMember, member.source);
+    const known = this.#context.state.cursors.find("group", hashOf("group", name));
+    const present = this.#groups.get(name);
+    checkSource(name, known ?? present?.firstMember, member.source);
     if (known?.stopped === true) throw stopped(name, known.next);
+    const filter = this.#filterOf(known) ?? present?.filter;
+    checkFilter(name, known?.next ?? member.first, filter, member.filter);
     const { epoch = 0 } = known ?? {};
     if (member.epoch !== 0 && member.epoch !== epoch) throw replaced();
 
     const inheritedMs = epoch < this.#firstOwnEpoch ? this.#ledSinceMs : undefined;
-    const group =
-      this.#groups.get(name) ?? new GroupCoordinator(this.#context, this, name, inheritedMs);
+    const group = present ?? new GroupCoordinator(this.#context, this, name, inheritedMs);
     this.#groups.set(name, group);
 
     const { clock } = this.#context;
@@ -207,8 +234,8 @@ export class Cursors implements CursorsApi {
     return { ...place, leave };
   }
 
-  async seek(group: string, next: Offset, source?: SourceId, observes?: boolean): Promise<void> {
-    await this.open("group", group, { next, source, observes });
+  async seek(group: string, next: Offset, source?: SourceId, options?: GroupSeek): Promise<void> {
+    await this.open("group", group, { ...options, next, source });
     this.#endGroup(group, `the position of the group ${group} was set to ${next}`);
   }
 
@@ -312,7 +339,13 @@ export class Cursors implements CursorsApi {
   }
 
   #statusOf(cursor: Cursor): CursorStatus {
-    const { encrypted: _encrypted, hash: _hash, holder: _holder, ...status } = cursor;
+    const {
+      encrypted: _encrypted,
+      filter: _filter,
+      hash: _hash,
+      holder: _holder,
+      ...status
+    } = cursor;
     return { ...status, name: this.#nameOf(cursor) };
   }
 

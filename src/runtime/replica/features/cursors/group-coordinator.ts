@@ -68,6 +68,11 @@ export class GroupCoordinator {
     return this.#leases[0]?.member;
   }
 
+  /** The filter of the members, if one of them has stated it. */
+  get filter(): string | undefined {
+    return this.#leases.find(({ member }) => member.filter !== undefined)?.member.filter;
+  }
+
   /**
    * Lists the members. The member that reads for the group is listed even after its lease has
    * expired, until another replaces it or its connection is lost.
@@ -166,8 +171,8 @@ export class GroupCoordinator {
 
   #open(next: MemberLease): void {
     this.#next = next;
-    const { first, firstMayRise, observes, source } = next.member;
-    this.#cursors.open("group", this.#name, { first, firstMayRise, observes, source }).then(
+    const { filter, first, firstMayRise, observes, source } = next.member;
+    this.#cursors.open("group", this.#name, { filter, first, firstMayRise, observes, source }).then(
       (opened) => this.#opened(next, opened),
       (thrown: unknown) => {
         if (this.#next === next) this.end(LogError.from(thrown));

@@ -40,6 +40,7 @@ async function rotated() {
   await cluster.until("both jobs run again", () => worker.jobs.length === 4);
   worker.report(0, "second error");
   await cluster.result((await replica()).cursors.open("producer", "import"));
+  await cluster.result((await replica()).cursors.open("group", "audit", { filter: "all" }));
   await purge();
   const consumer = await member();
   await cluster.result(consumer.join());
@@ -78,11 +79,13 @@ describe("an old key", () => {
 
     await restartWith(NEW);
     expect(await texts()).toMatchObject({
-      names: ["jobs", "import", "billing"],
+      names: ["jobs", "import", "audit", "billing"],
       errors: ["second error", "first error", ""],
       positions: [{ next: 1, metadata: "note" }],
       problems: [],
     });
+    const opening = (await replica()).cursors.open("group", "audit", { filter: "none" });
+    await expect(cluster.result(opening)).rejects.toThrow("reads all records");
     const images = cluster.nodes.map(({ defaultLog }) => defaultLog.replica().state.image());
     expect(new Set(images.map((image) => encodeStateImage(image).join())).size).toBe(1);
   });

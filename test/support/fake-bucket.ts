@@ -8,6 +8,8 @@ import { onTestFinished } from "vitest";
 export class FakeBucket {
   readonly location = "s3://bucket";
   readonly objects = new Map<string, Buffer>();
+  /** The only way in which a request may name the bucket. */
+  addressing: "path" | "virtual" = "path";
   /** Runs before each page of a listing, and returns the number of the next page, if any. */
   nextPage: (page: number, prefix: string) => Promise<number | undefined> = async () => undefined;
 
@@ -31,9 +33,13 @@ export class FakeBucket {
     const { pathname, searchParams } = new URL(request.url ?? "", "http://127.0.0.1");
     const notFound = (code: string) =>
       response.writeHead(404).end(`<Error><Code>${code}</Code></Error>`);
-    if (!pathname.startsWith("/bucket")) return notFound("NoSuchBucket");
+    const isVirtual = request.headers.host?.startsWith("bucket.") === true;
+    if (isVirtual !== (this.addressing === "virtual")) {
+      return response.writeHead(403).end("<Error><Code>AddressingForbidden</Code></Error>");
+    }
+    if (!isVirtual && !pathname.startsWith("/bucket")) return notFound("NoSuchBucket");
 
-    const key = pathname.slice("/bucket/".length);
+    const key = pathname.slice(isVirtual ? 1 : "/bucket/".length);
     if (request.method === "PUT") this.objects.set(key, await buffer(request));
     // Google's server refuses to delete an absent object.
     if (request.method === "DELETE" && !this.objects.delete(key)) return notFound("NoSuchKey");

@@ -41,26 +41,52 @@ function endDespite(store: FolderStore): void {
   process.kill(process.pid, "SIGKILL");
 }
 
+/** The parts of `s3://bucket/prefix?addressing=virtual`. */
+interface S3Location {
+  /** The location without its option. */
+  readonly place: string;
+  readonly Bucket: string;
+  readonly prefix: string;
+  /** Whether requests name the bucket in their path, and not in the host name. */
+  readonly forcePathStyle: boolean;
+}
+
+/** @throws FatalError("config") if no bucket is named, or the option is unknown */
+function parseS3Location(location: string): S3Location {
+  const refusal = (what: string) =>
+    new FatalError("config", `remote.storage.location: ${location} ${what}`);
+
+  const [, place = location, option] = /^(.*)\?(.*)$/.exec(location) ?? [];
+  if (option !== undefined && option !== "addressing=path" && option !== "addressing=virtual") {
+    throw refusal(
+      "has an unknown option; next: end it with ?addressing=virtual or ?addressing=path",
+    );
+  }
+
+  const [Bucket = "", ...path] = place.slice(S3_LOCATION.length).split("/");
+  if (Bucket === "") throw refusal("names no bucket");
+
+  // Servers other than Amazon's seldom have a host name for each bucket.
+  const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 = AWS_ENDPOINT_URL } = process.env;
+  const forcePathStyle =
+    option === undefined ? AWS_ENDPOINT_URL_S3 !== undefined : option === "addressing=path";
+  return { place, Bucket, prefix: path.filter((part) => part !== "").join("/"), forcePathStyle };
+}
+
 /**
- * Keeps objects in a bucket: `s3://bucket/prefix`. Region, credentials and endpoint come from the
- * usual places of the AWS SDK: variables, files, or the machine's role.
- * @throws FatalError("config") when the packages are not installed, or no bucket is named
+ * Keeps objects in a bucket. Region, credentials and endpoint come from the usual places of the AWS
+ * SDK: variables, files, or the machine's role.
+ * @throws FatalError("config") when the packages are not installed, or the location is invalid
  */
 async function openS3Store(location: string): Promise<RemoteStore> {
-  const [Bucket = "", ...path] = location.slice(S3_LOCATION.length).split("/");
-  if (Bucket === "") {
-    throw new FatalError("config", `remote.storage.location: ${location} names no bucket`);
-  }
-  const prefix = path.filter((part) => part !== "").join("/");
+  const { Bucket, forcePathStyle, place, prefix } = parseS3Location(location);
   const keyOf = (name: string) => (prefix === "" ? name : `${prefix}/${name}`);
 
   const { sdk, Upload } = await loadSdk();
-  const { AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3 = AWS_ENDPOINT_URL } = process.env;
-  // Servers other than Amazon's seldom have a host name for each bucket.
-  const shared = new sdk.S3Client({ forcePathStyle: AWS_ENDPOINT_URL_S3 !== undefined });
+  const shared = new sdk.S3Client({ forcePathStyle });
 
   return {
-    place: location,
+    place,
     async put(name, content, _bytes, signal) {
       const client = endingWith(shared, signal);
       const params = { Bucket, Key: keyOf(name), Body: Readable.from(content) };

@@ -137,6 +137,13 @@ describe("the systemd unit", () => {
     expect(valueOf("RestartPreventExitStatus")).toBe(final.join(" "));
   });
 
+  it("lets the node write to the guide's remote folder, and read the guide's variables", () => {
+    const guide = readFileSync("docs/guide/remote-storage.md", "utf8");
+    expect(guide).toContain("`/mnt/share/balsa`");
+    expect([valueOf("ProtectSystem"), valueOf("ReadOnlyPaths")]).toEqual(["full", "/opt/balsa"]);
+    expect(guide).toContain(`\`${valueOf("EnvironmentFile")?.slice(1)}\``);
+  });
+
   it("runs the node with a file of settings that is valid", () => {
     const program = ["/usr/bin/env", "node", "/opt/balsa/dist/bin/balsa.js"];
     const words = [...program, "start", "--config", "/etc/balsa/node.yaml"];

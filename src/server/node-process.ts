@@ -26,6 +26,7 @@ import { bareFileSystem } from "../storage/system/file-system.ts";
 import { HeldFolder } from "../storage/system/held-folder.ts";
 import { lockFolder } from "../storage/system/lock.ts";
 import { openRemoteStore } from "../storage/system/remote-store.ts";
+import { markDataDirectory } from "../storage/system/shared-files.ts";
 import type { GrpcPeerTransport } from "../transport/grpc-peer-transport.ts";
 import { NO_PEERS } from "../transport/no-peers.ts";
 import { type PortLimits, withKafkaPort } from "../wire/ports/port-limits.ts";
@@ -152,6 +153,7 @@ export async function runNode(
 
   try {
     await folder.reach(dataDirectory, hideDataFromGit);
+    await folder.reach(dataDirectory, markDataDirectory);
     await addDiskSize(metrics, dataDirectory);
     lostFiles.start(logger);
     held?.release();

@@ -8,6 +8,7 @@ import {
   BALSA_FILE_PATTERNS,
   IDENTITY_FILE,
   isBalsaFile,
+  LINK_OWNER_FILE,
   LOCK_FILE,
   pairOf,
 } from "../../storage/disk/layout.ts";
@@ -136,6 +137,7 @@ async function empty(directory: string): Promise<void> {
   const names = (await nodeFileSystem.list(directory)) ?? [];
   for (const name of [
     ...names.filter((each) => isData(each) && !identity.includes(each)),
+    LINK_OWNER_FILE,
     ...identity,
   ]) {
     await nodeFileSystem.removeDirectory(join(directory, name));

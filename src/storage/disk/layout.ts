@@ -5,8 +5,9 @@ export const LOCK_FILE = "LOCK";
 /** The name prefix of the sockets of processes that hold or request the directory's lock. */
 export const CLAIM_PREFIX = "LOCK.";
 /**
- * In a folder that a data directory links to, this file has the path of that directory. Its name is
- * one that listings ignore (`ignored-files.ts`), so only the lock sees it.
+ * In a data directory, and in each folder that it links to, this file has the path at which a node
+ * last used that directory. Its name is one that listings ignore (`ignored-files.ts`), so only the
+ * lock sees it.
  */
 export const LINK_OWNER_FILE = ".#balsa-owner";
 export const IDENTITY_FILE = "identity";
@@ -73,6 +74,7 @@ const OURS: ReadonlySet<string> = new Set([
 /** The names of {@link isBalsaFile} as patterns of a shell. */
 export const BALSA_FILE_PATTERNS: readonly string[] = [
   ...OURS,
+  LINK_OWNER_FILE,
   ...[CLAIM_PREFIX, KEPT_CUT_PREFIX, "node.ndjson"].map((prefix) => `${prefix}*`),
 ];
 

@@ -41,7 +41,15 @@ export async function takeLinkedFolders(place: Place): Promise<void> {
     const owner = await otherOwnerOf(place, folder);
     if (owner !== undefined) throw sharedFolder(place, folder, owner);
   }
-  for (const folder of folders) await markAsOwn(place, folder);
+  for (const folder of folders) await markAsOwn(place.at, folder);
+}
+
+/**
+ * Writes a data directory's path into it. A copy takes that along, and so names its original even
+ * if the link was made after the original's last start.
+ */
+export function markDataDirectory(at: string): Promise<void> {
+  return markAsOwn(at, ".");
 }
 
 /** Returns a path through which the directory may share files with another, if it has one. */
@@ -88,13 +96,14 @@ async function hasSecondName(file: string): Promise<boolean> {
 
 /**
  * Returns another data directory in which `name` leads to the same folder. It tries the one that
- * the folder names as its owner, and the one in which the folder really lies.
+ * the folder names as its owner, the one that this directory may be a copy of, and the one in which
+ * the folder really lies.
  */
 async function otherOwnerOf({ at }: Place, name: string): Promise<string | undefined> {
   const folder = await fs.realpath(path.join(at, name));
   const around = path.join(folder, ...name.split(path.sep).map(() => ".."));
 
-  for (const other of [await ownerIn(folder), around]) {
+  for (const other of [await ownerIn(folder), await ownerIn(at), around]) {
     if (other === undefined || (await isSame(other, at))) continue;
     const identities = pairOf(IDENTITY_FILE).map((file) => statOf(path.join(other, file)));
     const hasIdentity = (await Promise.all(identities)).some((one) => one !== undefined);
@@ -110,7 +119,7 @@ function ownerIn(folder: string): Promise<string | undefined> {
   );
 }
 
-async function markAsOwn({ at }: Place, name: string): Promise<void> {
+async function markAsOwn(at: string, name: string): Promise<void> {
   const folder = path.join(at, name);
   const owner = await fs.realpath(at);
   if ((await ownerIn(folder)) === owner) return;

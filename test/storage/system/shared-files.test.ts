@@ -1,12 +1,15 @@
+import { execFileSync } from "node:child_process";
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { adoptCopiedData } from "../../../src/cli/supervisor/copied-data.ts";
 import type { LocalCluster } from "../../../src/cli/supervisor/local-cluster.ts";
+import { open } from "../../../src/embedding/open.ts";
 import { isClaim, LINK_OWNER_FILE } from "../../../src/storage/disk/layout.ts";
 import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
 import { lockDirectory } from "../../../src/storage/system/lock.ts";
+import { markDataDirectory } from "../../../src/storage/system/shared-files.ts";
 
 const SEALED = "log/00000000000000000000.log";
 const ACTIVE = "log/00000000000000000007.log";
@@ -109,6 +112,29 @@ describe.each(FOLDERS)("A directory whose %s is a link to another disk", (name) 
   });
 });
 
+describe.each(FOLDERS)("A directory whose %s was linked after its last start", (name) => {
+  beforeEach(async () => {
+    await markDataDirectory(original);
+    moveToDisk(original, name);
+  });
+
+  it("keeps out a copy that is opened first, and is locked itself", async () => {
+    makeCopy();
+
+    expect(await tryLock(copy)).toContain(`leads to the same folder as ${join(original, name)}`);
+    expect(await tryLock(copy)).toContain("leads to the same folder");
+    expect(await tryLock(original)).toBe("locked");
+  });
+
+  it("is locked after a move, even if a full copy has taken its path", async () => {
+    const moved = join(root, "moved");
+    fs.renameSync(original, moved);
+    execFileSync("cp", ["-RL", moved, original]);
+
+    expect([await tryLock(moved), await tryLock(original)]).toEqual(["locked", "locked"]);
+  });
+});
+
 describe("A directory with a linked log", () => {
   beforeEach(() => moveToDisk(original, "log"));
 
@@ -153,6 +179,17 @@ describe("A directory with a linked log", () => {
     expect(await tryLock(copy)).toContain("log may be shared with the original");
     await lock.release();
   });
+});
+
+it("opens an owner that has linked its log since its last run, but not its copy", async () => {
+  fs.rmSync(original, { recursive: true });
+  await (await open(original)).close();
+  moveToDisk(original, "log");
+  makeCopy();
+
+  await expect(open(copy)).rejects.toThrow("leads to the same folder");
+  await using owner = await open(original);
+  expect((await owner.offsets()).highWatermark).toBe(0);
 });
 
 it("refuses the original of a copy with hard links, until that copy is deleted", async () => {

@@ -22,7 +22,7 @@ import { configOf, endsInJournals, type ExpectedCluster } from "./sample.ts";
 /** Nodes contact their stored addresses. No test listens at this one, so none is disturbed. */
 const HOST = "127.0.0.77";
 /** A lock names a process, and the reserve has only random bytes. A node makes both again. */
-const LEFT_OUT = /^(LOCK|RESERVE)/;
+const LEFT_OUT = /^(LOCK|RESERVE|\.#balsa-owner)/;
 
 export interface Writing {
   readonly release: Release;

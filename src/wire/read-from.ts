@@ -32,7 +32,9 @@ export function lostBeginning(logStartOffset: number, wayOut: string): LogError 
  */
 export function overtaken(offset: number): LogError {
   const message = "a compaction has overtaken the read, so keys may be missing";
-  const hint = `read again, or go on with a new read from offset ${offset} to the new end`;
+  const hint =
+    `read again, or go on with a new read from offset ${offset} to the new end; ` +
+    "a compaction waits for a read for up to ten minutes, and only while the disk has room";
   return new LogError("OFFSET_TRIMMED", message, { hint });
 }
 

@@ -1,6 +1,7 @@
 // Compactions overtake the readers of these tests, and remove records that they have yet to read.
 import { describe, expect, it, vi } from "vitest";
 import { codecs, type TailOptions } from "../../src/index.ts";
+import { lowBytes } from "../../src/sim/options.ts";
 import { startFaultRig } from "./fault-rig.ts";
 
 const KEYS = Array.from({ length: 30 }, (_, at) => `k${at}`);
@@ -95,7 +96,7 @@ describe("A tail up to an end, whose keys are written again while it stalls", ()
       resumed.resolve();
       return (await cluster.result(loading)) ?? keys;
     };
-    return { cluster, log, orders, resume, wait };
+    return { cluster, log, orders, resume, simulation, wait };
   }
 
   it("gets every key, because a compaction waits until it has ended", async () => {
@@ -116,6 +117,35 @@ describe("A tail up to an end, whose keys are written again while it stalls", ()
     await wait(640);
 
     expect(await resume()).toMatchObject(OVERTAKEN);
+  });
+
+  it("fails before the disk is full, so that appends go on", async () => {
+    const { cluster, orders, resume, simulation, wait } = await stalledExport();
+    await cluster.result(orders.admin.changeSettings(OFTEN));
+    const { disk } = simulation.hosts[0];
+    disk.capacityBytes = 1e12;
+    disk.capacityBytes -= disk.freeBytes - lowBytes(simulation.options) - 80 * LARGE.length;
+
+    const producer = orders.producer();
+    for (let i = 0; i < 100; i++) {
+      await cluster.result(producer.append({ key: "hot", value: LARGE }));
+      if (i % 10 === 0) await wait(5);
+      expect(disk.freeBytes).toBeGreaterThan(lowBytes(simulation.options));
+    }
+
+    expect(await resume()).toMatchObject(OVERTAKEN);
+  });
+
+  it("holds no further compaction once it is overtaken", async () => {
+    const { cluster, log, orders, wait } = await stalledExport();
+    await cluster.result(orders.admin.triggerSnapshot());
+
+    await cluster.result(orders.producer().append({ key: "k0", value: "new" }));
+    await cluster.result(orders.admin.changeSettings(OFTEN));
+    await wait(30);
+
+    const first = await cluster.result(log.read(0, 1, { consistency: "local" }));
+    expect(first).toMatchObject([{ key: "k1" }]);
   });
 
   it.each<TailOptions>([{}, { to: 30 }, { keyPrefix: "k" }, { onTrimmed: "skip-to-start" }])(

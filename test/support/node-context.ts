@@ -99,7 +99,11 @@ export function testReplicaContext(given: ReplicaGiven = {}): ReplicaContext {
     leader: new Leadership(node.members),
     validation: { marks, ...validation } as ReplicaContext["validation"],
     time: time as ReplicaContext["time"],
-    directory: { disks: { current: {} }, ...directory } as ReplicaContext["directory"],
+    directory: {
+      disks: { current: {} },
+      space: { roomBytes: Infinity },
+      ...directory,
+    } as ReplicaContext["directory"],
     log: (log ?? nothing) as ReplicaContext["log"],
     compacted: (compacted ?? nothingCompacted) as ReplicaContext["compacted"],
     remote: new RemoteLog(() => []),

@@ -28,6 +28,8 @@ export class CompactedFiles {
   readonly #readers = new Map<string, number>();
   /** The files to delete when their last reader is done. */
   readonly #leaving = new Set<string>();
+  /** The files of each open export, by the function that releases them. */
+  readonly #exports = new Map<() => Promise<void>, readonly CompactedFile[]>();
 
   constructor(fileSystem: FileSystem, directory: string, pool: FilePool) {
     this.#fileSystem = fileSystem;
@@ -72,6 +74,16 @@ export class CompactedFiles {
     await this.#unlink(names.filter((name) => !this.#readers.has(name)));
   }
 
+  /** Ends the exports that keep removed files, if those take more than `maxBytes`. */
+  async limitRemoved(maxBytes: number): Promise<void> {
+    const isRemoved = ({ name }: CompactedFile): boolean => this.#leaving.has(name);
+    const removed = [...this.#exports.values()].flat().filter(isRemoved);
+    const sizes = new Map(removed.map(({ name, bytes }) => [name, bytes]));
+    if (sizes.values().reduce((sum, bytes) => sum + bytes, 0) <= maxBytes) return;
+
+    for (const [release, files] of this.#exports) if (files.some(isRemoved)) await release();
+  }
+
   /** Makes later readers open `name` again, because another file has taken that name. */
   reopen(name: string): Promise<void> {
     return this.#pool.forget(join(this.#directory, name));
@@ -84,7 +96,10 @@ export class CompactedFiles {
   /** Exports the manifest and the given files, and pins the files so that they are not deleted. */
   export(manifest: Manifest, files: readonly CompactedFile[]): CompactedExport {
     const names = files.map(({ name }) => name);
-    let pinned = true;
+    const release = async (): Promise<void> => {
+      if (this.#exports.delete(release)) await this.unpin(names);
+    };
+    this.#exports.set(release, files);
     this.pin(names);
 
     const exported = files.map(
@@ -92,19 +107,17 @@ export class CompactedFiles {
         name,
         bytes,
         sha256: Buffer.from(sha256, "hex"),
-        read: (into, position) =>
-          this.#pool.use(join(this.#directory, name), (opened) => opened.read(into, position)),
+        read: async (into, position) => {
+          if (!this.#exports.has(release)) throw notKept(name);
+          return await this.use(name, (opened) => opened.read(into, position));
+        },
       }),
     );
 
     return {
       index: manifest.index,
       files: [fileInMemory(manifestName(manifest.index), encodeManifest(manifest)), ...exported],
-      release: async () => {
-        if (!pinned) return;
-        pinned = false;
-        await this.unpin(names);
-      },
+      release,
     };
   }
 
@@ -197,6 +210,11 @@ function freeName({ name, baseOffset }: CompactedFile, taken: ReadonlySet<string
   let copy = 0;
   while (taken.has(compactedName(baseOffset, index, copy))) copy++;
   return compactedName(baseOffset, index, copy);
+}
+
+function notKept(name: string): LogError {
+  const cause = "a compaction has replaced the files, and the disk has no room to keep them";
+  return new LogError("ABORTED", `${name} is no longer served: ${cause}`);
 }
 
 function incomplete(what: string): LogError {

@@ -170,6 +170,11 @@ export class CompactedLog {
     return this.#files.hasRemovedFilesInUse;
   }
 
+  /** Ends the exports that keep replaced files, if those take more than `maxBytes`. */
+  limitReplacedFiles(maxBytes: number): Promise<void> {
+    return this.#files.limitRemoved(maxBytes);
+  }
+
   get counters(): CompactionCounters {
     return this.#counters;
   }

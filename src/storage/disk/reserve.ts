@@ -132,6 +132,15 @@ export class DirectorySpace {
   }
 
   /**
+   * The bytes that appends may still take before the disk is low, as of the last check. Whatever
+   * keeps files for a slow reader or follower keeps no more than this, so that it gives way before
+   * the appends of any log fail.
+   */
+  get roomBytes(): number {
+    return Math.max(0, this.spareBytes - this.#marks.lowBytes / 2);
+  }
+
+  /**
    * Claims `bytes` of {@link spareBytes}, the disk space that compactions and key index files may
    * use. Returns false if there is not enough.
    */

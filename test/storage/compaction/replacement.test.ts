@@ -89,6 +89,22 @@ describe("a reader", () => {
     const again = await openOn(disk.mount(), hardState);
     expect(again.notes).toEqual([]);
   });
+
+  it("loses its replaced files when they take too much room", async () => {
+    const { disk, source, compacted } = await bench();
+    const [, old] = (await compacted.exportFiles()).files;
+    supersede(source, disk);
+    await compactAll(compacted, source);
+    const [, current] = (await compacted.exportFiles()).files;
+
+    await compacted.limitReplacedFiles(1e9);
+    expect(await old?.read(new Uint8Array(1), 0)).toBe(1);
+
+    await compacted.limitReplacedFiles(0);
+    await expect(old?.read(new Uint8Array(1), 0)).rejects.toThrow("no room to keep them");
+    expect(disk.files()).not.toContain(`${SNAPSHOTS}/${old?.name}`);
+    expect(await current?.read(new Uint8Array(1), 0)).toBe(1);
+  });
 });
 
 describe("a compaction run", () => {

@@ -60,6 +60,8 @@ export interface RetentionInput {
   /** True while no segment may expire by age, although segments still end by age. */
   readonly keepsOverdue?: boolean | undefined;
   readonly followers: readonly FollowerPosition[];
+  /** The bytes that appends may still take on the leader's disk. */
+  readonly roomBytes?: number;
   /** Finds the oldest unprocessed record. It looks at all logs, so it is called only if needed. */
   readonly unprocessed: () => Unprocessed | undefined;
   /** Finds the oldest job that has yet to run. It looks at all logs too. */
@@ -284,7 +286,7 @@ function expiry(
  * back for the slowest live follower, up to a limit.
  */
 function heldBack(
-  { settings, followers }: RetentionInput,
+  { settings, followers, roomBytes = Infinity }: RetentionInput,
   going: readonly SegmentStatus[],
 ): { readonly goes: number; readonly heldFor: NodeId | undefined } {
   const live = followers.filter((follower) => follower.live);
@@ -297,7 +299,7 @@ function heldBack(
     live.map(({ matchIndex }) => matchIndex),
   );
 
-  const limit = MAX_HELD_BACK_SEGMENTS * segmentLimit(settings);
+  const limit = Math.min(MAX_HELD_BACK_SEGMENTS * segmentLimit(settings), roomBytes);
   let bytes = bytesOf(going.slice(replicated));
   let goes = replicated;
   for (const segment of going.slice(replicated)) {

@@ -62,8 +62,7 @@ export class TransferPins {
 /** Returns how many bytes of entries a pin may keep. */
 export function maxTransferPinBytes(context: ReplicaContext, worthBytes: number): number {
   const { segmentBytes } = withLongerSegments(settingsInForce(context), context.state);
-  // The leader keeps old segments for a follower that is catching up. If the leader's disk is
-  // nearly full, it keeps fewer of them, because room for appends matters more.
-  const extraBytes = context.budgets.lowDisk.isLow ? 0 : worthBytes;
-  return MAX_HELD_BACK_SEGMENTS * segmentBytes + extraBytes;
+  // Room for appends matters more than a follower that is catching up.
+  const { roomBytes } = context.directory.space;
+  return Math.min(MAX_HELD_BACK_SEGMENTS * segmentBytes + worthBytes, roomBytes);
 }

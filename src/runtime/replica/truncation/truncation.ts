@@ -132,7 +132,7 @@ export class Truncation {
 
   /** Gathers the facts from which `decideRetention` decides. */
   retentionInput(): RetentionInput {
-    const { clock, core, log, options, state } = this.#context;
+    const { clock, core, directory, log, options, state } = this.#context;
     const liveSinceMs = clock.nowMs() - (options.followerLiveMs ?? FOLLOWER_LIVE_MS);
 
     return {
@@ -145,6 +145,7 @@ export class Truncation {
         matchIndex,
         live: lastContactMs !== undefined && lastContactMs >= liveSinceMs,
       })),
+      roomBytes: directory.space.roomBytes,
       ...this.#features.input(),
     };
   }

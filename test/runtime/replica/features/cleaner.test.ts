@@ -7,7 +7,9 @@ import { segmentsOf, settingsOf } from "../truncation/segments.ts";
 import { truncationOf } from "../truncation/truncation-of.ts";
 
 /** A log of 60 sealed segments that is trimmed while compactions take for ever. */
-function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {} }) {
+function trimmedWhileCompacting(
+  space = { spareBytes: 1e9, roomBytes: 1e9, check: async () => {} },
+) {
   const segments = [...segmentsOf(61)];
   const [first, last] = [segments[0], segments.at(-2)];
   if (first === undefined || last === undefined) throw new Error("there are segments");
@@ -71,7 +73,11 @@ function trimmedWhileCompacting(space = { spareBytes: 1e9, check: async () => {}
 
 describe("a compaction", () => {
   it("may use the disk space that is free when it begins", async () => {
-    const space = { spareBytes: 9000, check: async () => void (space.spareBytes = 4000) };
+    const space = {
+      spareBytes: 9000,
+      roomBytes: 0,
+      check: async () => void (space.spareBytes = 4000),
+    };
     const { truncation, runs } = trimmedWhileCompacting(space);
     truncation.wake();
     await turns(20);

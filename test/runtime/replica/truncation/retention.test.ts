@@ -123,6 +123,15 @@ describe("a follower that is behind", () => {
     expect(expired.length - goes).toBe(MAX_HELD_BACK_SEGMENTS);
     expect({ trim, heldFor }).toEqual({ trim: 30, heldFor: "n2" });
   });
+
+  it("holds back no more than it leaves free for appends", () => {
+    const segments = segmentsOf(MAX_HELD_BACK_SEGMENTS + 4);
+    const roomBytes = 2 * (segments[0]?.bytes ?? 0);
+    const { expired, goes } = decideRetention(
+      inputOf({ settings, segments, followers: [follower(0)], roomBytes }),
+    );
+    expect(expired.length - goes).toBe(2);
+  });
 });
 
 describe("a leader that compacts", () => {

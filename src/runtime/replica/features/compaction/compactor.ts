@@ -18,8 +18,10 @@ import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "../../truncation/retention.ts";
 const MORE_ROOM = 1.1;
 /** A compaction without a deadline lets others go first for this long, so it does not starve. */
 const DUE_AFTER_MS = 600_000;
-/** A compaction waits this long for the reads that it would pass. A purge does not wait. */
+/** A compaction waits at most this long for the reads that it would pass. A purge does not wait. */
 const READS_WAIT_MS = 600_000;
+/** It waits only while the disk has room for this many copies of the log. */
+const ROOM_TO_WAIT = 2;
 
 /** A compaction that the newest snapshot orders. */
 interface DueCompaction {
@@ -148,6 +150,8 @@ export class Compactor {
   /** Carries out the compaction that is due, if any. The next pass deletes its segments. */
   async compact(): Promise<void> {
     const { compacted, directory, replay, tracer } = this.#context;
+    if (compacted.hasReplacedFiles) await compacted.limitReplacedFiles(directory.space.roomBytes);
+
     const due = this.#dueCompaction();
     this.#isHeldByRead = false;
     if (due === undefined) return;
@@ -206,8 +210,15 @@ export class Compactor {
   }
 
   #waitsForReads(upTo: number): boolean {
-    const { clock, wholeReads } = this.#context;
-    if (![...wholeReads].some(({ asOf }) => asOf < upTo)) return false;
+    const { clock, compacted, directory, log, wholeReads } = this.#context;
+    // A read that an earlier compaction has overtaken gains nothing from another wait.
+    const from = compacted.upTo.nextOffset;
+    if (![...wholeReads].some(({ asOf }) => from <= asOf && asOf < upTo)) return false;
+
+    // The compaction may write as much as the log holds, and appends go on meanwhile.
+    const logBytes = bytesOf([...compacted.segments(), ...log.segments()]);
+    if (ROOM_TO_WAIT * logBytes > directory.space.roomBytes) return false;
+
     this.#waitsSinceMs ??= clock.nowMs();
     return clock.nowMs() < this.#waitsSinceMs + READS_WAIT_MS;
   }

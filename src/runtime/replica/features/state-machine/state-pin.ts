@@ -2,14 +2,14 @@ import type { LogIndex } from "../../../../common/brand.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { bytesOf } from "../../truncation/retention.ts";
 
-type Context = Pick<ReplicaContext, "budgets" | "directory" | "embedded" | "log" | "state">;
+type Context = Pick<ReplicaContext, "directory" | "embedded" | "log" | "state">;
 
 /** The pin may keep this many bytes, or this many times the saved state if that is more. */
 const MAX_PINNED = { bytes: 1 << 30, states: 8 };
 
 /** Returns how many bytes the pin may keep. It never keeps more than it leaves free. */
-export function maxPinnedBytes(savedBytes: number, spareBytes: number): number {
-  return Math.min(spareBytes, Math.max(MAX_PINNED.bytes, MAX_PINNED.states * savedBytes));
+export function maxPinnedBytes(savedBytes: number, roomBytes: number): number {
+  return Math.min(roomBytes, Math.max(MAX_PINNED.bytes, MAX_PINNED.states * savedBytes));
 }
 
 /**
@@ -17,14 +17,13 @@ export function maxPinnedBytes(savedBytes: number, spareBytes: number): number {
  * Without them, a restore that takes longer than the time between two snapshots would never end.
  */
 export function pinnedByState(context: Context): LogIndex | undefined {
-  const { budgets, directory, embedded, log, state } = context;
+  const { directory, embedded, log, state } = context;
   const { pinnedFrom, savedBytes = 0 } = embedded ?? {};
   if (pinnedFrom === undefined || pinnedFrom < log.logStartOffset) return undefined;
-  if (budgets.lowDisk.isLow) return undefined;
   const { index } = state.snapshotMark;
   const kept = log
     .segments(index)
     .filter(({ lastIndex, nextOffset }) => lastIndex <= index && nextOffset > pinnedFrom);
-  const fits = bytesOf(kept) <= maxPinnedBytes(savedBytes, directory.space.spareBytes);
+  const fits = bytesOf(kept) <= maxPinnedBytes(savedBytes, directory.space.roomBytes);
   return fits ? kept[0]?.firstIndex : undefined;
 }

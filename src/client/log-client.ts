@@ -109,6 +109,7 @@ export async function openClient(
     closing: closing.signal,
     unanswered: { batches: 0 },
     readWindow: new ReadWindow(ports.clock),
+    pendingStarts: new Map<string, Promise<void>>(),
   };
   const learnMembers = (address: string): Promise<boolean> => learnMembersAt(context, address);
   const context = firstContext({ ...ports, ...shared, learnMembers }, binding);

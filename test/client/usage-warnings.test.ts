@@ -80,7 +80,7 @@ describe("A key without a value", () => {
       expect(() => client.group("g", ofLog)).toThrow(refused);
       await expect(cluster.read(ofLog)).rejects.toThrow(refused);
       await expect(all(client.view().entries(ofView))).rejects.toThrow(refused);
-      await expect(first(client.view().watch(ofView))).rejects.toThrow(refused);
+      expect(() => client.view().watch(ofView)).toThrow(refused);
     },
   );
 
@@ -102,7 +102,7 @@ describe("A start time", () => {
     expect(() => client.queue("q", { from })).toThrow(refused);
     await expect(client.group("g").seek(from)).rejects.toThrow(refused);
     await expect(client.admin.seekGroup("g", from)).rejects.toThrow(refused);
-    await expect(first(client.view().watch({ from }))).rejects.toThrow(refused);
+    expect(() => client.view().watch({ from })).toThrow(refused);
   });
 
   it.each([null, "", "1769860800"])("is refused as %j", async (timestamp) => {

@@ -44,6 +44,11 @@ export interface ClientContext extends Omit<ClientPorts, "network">, RetryContex
   /** Limits the concurrent reads of the client, over all its logs. */
   readonly readWindow: ReadWindow;
   /**
+   * For each log whose end a new reader is looking up, a promise that resolves when all such
+   * searches so far have ended. An append waits for it, so that those readers get its records.
+   */
+  readonly pendingStarts: Map<string, Promise<void>>;
+  /**
    * The highest end of the log that this handle has seen in acknowledgements and reads. A node
    * answers a local read with `session: true` only when it has reached this offset.
    */

@@ -118,6 +118,8 @@ export interface PendingAppend {
    * checking that retention would not delete the job before it starts. Later appends wait too.
    */
   isHeld?: boolean;
+  /** True while an earlier reader looks up the end of the log. Later appends wait too. */
+  awaitsReaders?: boolean;
   /** The position of this append among all appends of its producer. */
   serial: number;
   /**
@@ -319,7 +321,7 @@ export class AppendBuffer {
     for (; this.#head < this.#queue.length; this.#head++) {
       const append = this.#queue[this.#head] as PendingAppend;
       if (append.state === "settled") continue;
-      if (append.isHeld === true) break;
+      if (append.isHeld === true || append.awaitsReaders === true) break;
 
       if (first === undefined) {
         start = this.#head;

@@ -352,6 +352,7 @@ export class LogProducer<V> implements Producer<V> {
       reject,
       span,
       isHeld: false,
+      awaitsReaders: false,
       serial: 0,
       state: "queued",
       onSettled: undefined,
@@ -359,6 +360,8 @@ export class LogProducer<V> implements Producer<V> {
 
     if (signal !== undefined) this.#followSignal(append, signal);
     this.#buffer.push(append);
+    const starts = this.#context.pendingStarts.get(this.#context.binding.name);
+    if (starts !== undefined) void this.#holdForReaders(append, starts);
     if (runAtMs !== undefined) {
       void this.#holdUntilChecked(append, runAtMs, options.delayMs !== undefined);
     }
@@ -387,6 +390,13 @@ export class LogProducer<V> implements Producer<V> {
       this.#buffer.giveUp(append, copyError(LogError.from(thrown), { outcome: "failed" }));
     }
 
+    this.#sender.schedule();
+  }
+
+  async #holdForReaders(append: PendingAppend, starts: Promise<void>): Promise<void> {
+    append.awaitsReaders = true;
+    await starts;
+    append.awaitsReaders = false;
     this.#sender.schedule();
   }
 

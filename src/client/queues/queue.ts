@@ -12,6 +12,7 @@ import {
   type QueueOptions,
   type WorkOptions,
 } from "./queue-options.ts";
+import { dependsOnEnd, EarlyStart } from "../reading/early-start.ts";
 import { startOffset } from "../reading/positions.ts";
 import { Worker, type WorkerSettings } from "./worker.ts";
 
@@ -84,6 +85,8 @@ export class LogQueue<V> implements Queue<V> {
   readonly #options: QueueOptions<V>;
   readonly #workers = new OpenWorkers("queue");
   readonly #workersOfClient: OpenWorkers;
+  /** The search for a start that depends on the log's end, until the first worker takes it. */
+  #earlyStart: EarlyStart<number> | undefined;
 
   constructor(
     context: ClientContext,
@@ -98,6 +101,12 @@ export class LogQueue<V> implements Queue<V> {
     this.#source = sourceContext(context, options.source);
     this.#options = { ...options };
     this.#workersOfClient = workersOfClient;
+
+    const { from = "start" } = options;
+    if (dependsOnEnd(from)) {
+      const find = (signal: AbortSignal) => startOffset(this.#source, from, { signal });
+      this.#earlyStart = new EarlyStart(this.#source, find);
+    }
   }
 
   async work(handler: (job: Job<V>) => unknown, options: WorkOptions = {}): Promise<void> {
@@ -153,14 +162,24 @@ export class LogQueue<V> implements Queue<V> {
     );
   }
 
+  /** Returns the offset at which the queue begins if it is new, unless that is the log's start. */
+  async #firstOffset(signal: AbortSignal): Promise<number | undefined> {
+    const { from = "start" } = this.#options;
+    if (from === "start") return undefined;
+    const earlyStart = this.#earlyStart;
+    this.#earlyStart = undefined;
+    return earlyStart?.take(signal) ?? startOffset(this.#source, from, { signal });
+  }
+
   /** Looks up the logs that the options name, so that a wrong name fails before the first job. */
   async #settings(
     options: WorkOptions,
     deadLog: ClientContext | undefined,
     signal: AbortSignal,
   ): Promise<WorkerSettings> {
-    const { from = "start", order, window = 0 } = this.#options;
+    const { order, window = 0 } = this.#options;
     const source = this.#source;
+    const firstOffset = await this.#firstOffset(signal);
     const sourceId = await logIdOf(source, { signal });
     source.binding.requireOnePartition();
     return {
@@ -168,7 +187,7 @@ export class LogQueue<V> implements Queue<V> {
       sourceId: source === this.#context ? undefined : sourceId,
       byKey: order === "key",
       window,
-      firstOffset: from === "start" ? undefined : await startOffset(source, from, { signal }),
+      firstOffset,
       places: options.concurrency ?? WORKER_DEFAULTS.places,
       leaseMs: options.leaseMs ?? WORKER_DEFAULTS.leaseMs,
       maxAttempts: options.maxAttempts ?? WORKER_DEFAULTS.maxAttempts,

@@ -11,6 +11,7 @@ import type {
   WireConsistency,
 } from "../../wire/messages/log-messages.ts";
 import { endWaitMs, lostBeginning, overtaken } from "../../wire/read-from.ts";
+import { dependsOnEnd, EarlyStart } from "./early-start.ts";
 import { firstPage } from "./first-page.ts";
 import { interruptible } from "./interruptible.ts";
 import { inOwnContext } from "../own-context.ts";
@@ -138,6 +139,8 @@ export class TailIterator<V> implements Tail<V> {
   readonly #consistency: WireConsistency;
   readonly #keys: KeyFilter | undefined;
   readonly #closing = new AbortController();
+  /** The search for a start that depends on the log's end, until the first loop takes it. */
+  #earlyStart: EarlyStart<void> | undefined;
   #position: number | undefined;
   #end: number | undefined;
   /**
@@ -169,6 +172,16 @@ export class TailIterator<V> implements Tail<V> {
     this.#slice = new TimeSlice(context);
     this.#consistency =
       options.consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
+
+    if (this.#startsAtCall) {
+      const find = (signal: AbortSignal) => this.#lookUp({ signal });
+      this.#earlyStart = new EarlyStart(
+        context,
+        find,
+        shared(options.signal),
+        this.#closing.signal,
+      );
+    }
   }
 
   get position(): number | undefined {
@@ -229,6 +242,12 @@ export class TailIterator<V> implements Tail<V> {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Whether `from` counts from the end at the call. A tail up to `"end"` counts from that end. */
+  get #startsAtCall(): boolean {
+    const { from, to } = this.#options;
+    return to === "end" ? from === "end" : dependsOnEnd(from);
   }
 
   /** Opens the scope of one loop. */
@@ -350,7 +369,9 @@ export class TailIterator<V> implements Tail<V> {
     // tail's signal usually only stops the tail.
     const limit = { timeoutMs: this.#options.timeoutMs ?? Infinity, hasSignal: false };
 
-    await this.#lookUp({ signal });
+    const earlyStart = this.#earlyStart;
+    this.#earlyStart = undefined;
+    await (earlyStart?.take(signal) ?? this.#lookUp({ signal }));
     this.#context.binding.requireOnePartition();
     let skipsTrimmed = false;
     while (!this.#done) {
@@ -466,8 +487,11 @@ export class TailIterator<V> implements Tail<V> {
     const position = this.#position ?? 0;
     if (logStartOffset <= position) return false;
 
-    // If the log was trimmed between looking up the start and the first read, nothing is missed.
-    const isNewStart = !this.#begun && !(typeof from === "object" && "offset" in from);
+    // If the log was trimmed between looking up the start and the first read, nothing is missed,
+    // except for records that were appended after the call.
+    const isFixed = typeof from === "object" && "offset" in from;
+    const lacksLater = this.#startsAtCall && logStartOffset > (this.#asOf ?? 0);
+    const isNewStart = !this.#begun && !isFixed && !lacksLater;
     if (!isNewStart && onTrimmed !== "skip-to-start") return false;
 
     if (!isNewStart) {

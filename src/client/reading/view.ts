@@ -61,7 +61,8 @@ export interface ScanOptions extends CallOptions, Pick<PlainTailOptions, PassedO
 export interface WatchOptions extends ScanOptions, Pick<PlainTailOptions, "to" | "onTrimmed"> {
   /**
    * The offset or the time of the first change to yield. By default, `watch` begins at the offset
-   * `view.position`, which is where the last call of `entries` ended.
+   * `view.position`, which is where the last call of `entries` ended. Without a position, it begins
+   * with the first change after the call.
    */
   readonly from?: number | { readonly timestamp: number | Date } | undefined;
 }
@@ -209,8 +210,21 @@ export class KeyValueView<V> implements View<V> {
     return interruptible((ended) => this.#entries(options, ended));
   }
 
-  watch(options: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
-    return interruptible((ended) => this.#watch(options, ended));
+  watch(given: WatchOptions = {}): AsyncGenerator<KeyChange<V>, void, void> {
+    this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
+    refuseMissingKey(given);
+    const { prefix = this.#prefix, from, ...options } = given ?? {};
+
+    // The tail is made before the loop, so that it begins with the first change after this call.
+    const start = from ?? this.#position;
+    const isFromFirst = start === 0 || timeOf(watchFrom(start)) === 0;
+    const tail = this.#tail(prefix, {
+      ...options,
+      from: watchFrom(start),
+      check: deletionCheck(isFromFirst),
+      needsDeletions: !isFromFirst,
+    });
+    return interruptible((ended) => this.#changes(tail, ended));
   }
 
   async *#entries(
@@ -263,27 +277,14 @@ export class KeyValueView<V> implements View<V> {
     }
   }
 
-  async *#watch(given: WatchOptions, ended: AbortSignal): AsyncGenerator<KeyChange<V>, void, void> {
-    this.#context.mistakes?.checkOptions("watch()", given, WATCH_OPTIONS);
-    refuseMissingKey(given);
-    const { prefix = this.#prefix, from, ...options } = given ?? {};
-
-    const start = from ?? this.#position;
-    const isFromFirst = start === 0 || timeOf(watchFrom(start)) === 0;
-    using stop = new Scope()
-      .follow(this.#closing.signal)
-      .follow(shared(options.signal))
-      .follow(ended);
-    const tail = this.#tail(prefix, {
-      ...options,
-      signal: stop.signal,
-      from: watchFrom(start),
-      check: deletionCheck(isFromFirst),
-      needsDeletions: !isFromFirst,
-    });
+  async *#changes(
+    tail: TailIterator<V>,
+    ended: AbortSignal,
+  ): AsyncGenerator<KeyChange<V>, void, void> {
+    using stop = new Scope().follow(this.#closing.signal).follow(ended);
 
     try {
-      for await (const { key, value, offset } of tail) {
+      for await (const { key, value, offset } of tail.recordsUntil(stop.signal)) {
         if (typeof key === "string") {
           yield value === null
             ? { type: "del", key, value: null, offset }

@@ -55,7 +55,7 @@ const REMIND_EVERY_MS = 600_000;
  */
 export class LogNode implements NodeApi {
   readonly nodeId: NodeId;
-  readonly incoming: NodeApi["incoming"];
+  readonly incoming: IncomingLogs;
   readonly catalogue: CatalogueApi;
   readonly #ports: NodePorts;
   readonly #directory: DataDirectory;
@@ -187,7 +187,7 @@ export class LogNode implements NodeApi {
       directory,
       registry: ports.metrics ?? new NodeMetrics(),
       problems: () => {
-        const own = problemsOfNode(this.#default, this.#named, this.#eraser, this.#copy);
+        const own = problemsOfNode(this.#default, this.#named, this.#eraser, this.#copy, this.incoming);
         return [...(ports.problems?.() ?? []), ...own];
       },
       connect: () => transport,
@@ -204,7 +204,7 @@ export class LogNode implements NodeApi {
       diskForgot: (reason) => this.#diskId.diskForgot(reason),
       canBecomeNonVoter: () => canBecomeNonVoter(this.#default),
     });
-    const incoming = new IncomingLogs(this.#default, directories, directory.space);
+    const incoming = new IncomingLogs(this.#default, directories, directory.space, () => this.#named.all());
     this.incoming = incoming;
     this.#named = new NamedLogs(host, this.#default, directories, incoming);
     this.#members = new LogMembers(this.#default, this.#named);

@@ -1,9 +1,10 @@
 import { createHash } from "node:crypto";
 import { rmSync } from "node:fs";
-import { lstat, mkdir } from "node:fs/promises";
+import { lstat, mkdir, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { FatalError } from "../../common/errors.ts";
 import { codeOf } from "../../storage/disk/file-system.ts";
+import { LOCK_FILE } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { EXIT } from "../failure.ts";
 import { onStopSignal } from "../stop-signals.ts";
@@ -13,7 +14,7 @@ const ONLY_OWNER = 0o700;
 /**
  * Runs `use` with a folder in `parent` that only this user can read, and removes the folder
  * however the process ends. Only SIGKILL leaves it behind. Its name depends on `purpose`, so the
- * next run of the command then finds it, and removes it.
+ * next run of the command then finds it, and empties it first.
  */
 export async function withPrivateFolder<T>(
   parent: string,
@@ -43,6 +44,10 @@ export async function withPrivateFolder<T>(
   using _signals = onStopSignal((exitCode) => process.exit(exitCode));
 
   try {
+    // The disk may have no room beside what a killed run has left.
+    for (const name of await readdir(folder)) {
+      if (!name.startsWith(LOCK_FILE)) await rm(join(folder, name), { recursive: true });
+    }
     return await use(folder);
   } finally {
     await lock.release();

@@ -1,5 +1,7 @@
 import { FatalError, LogError } from "../../common/errors.ts";
 import { majorityOf } from "../../common/membership.ts";
+import { sleep } from "../../common/scope.ts";
+import { ABANDONED_MS } from "../../runtime/features/named-logs/waiting-files.ts";
 import { type BackupFile, storedPath } from "../../storage/backup/backup-folder.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import { withFile } from "../../storage/disk/file-system.ts";
@@ -68,8 +70,11 @@ export class FileSender {
         this.absent.set(node.nodeId, passing(thrown));
       }
     };
+    const sending = new AbortController();
+    for (const node of nodes) this.#keepFiles(node, sending.signal).catch(() => undefined);
     const refused = (thrown: Error): void => void (this.#refusal ??= thrown);
     await Promise.all(nodes.map((node) => sendTo(node).catch(refused)));
+    sending.abort();
 
     if (this.#refusal !== undefined) throw this.#refusal;
     if (isEnough()) return;
@@ -79,6 +84,15 @@ export class FileSender {
       `only ${staged} of ${voters.length} voters have received the log${reasons.join("")}`,
       { hint: "start the others, and repeat the command: it goes on where it was" },
     );
+  }
+
+  /** Tells a node that the command still runs, while that node waits for the slower ones. */
+  async #keepFiles(node: ClusterNode, signal: AbortSignal): Promise<never> {
+    const request = { log: this.#shipment.log, onlyChecks: true };
+    for (;;) {
+      await sleep(this.#cluster.ports.scheduler, ABANDONED_MS / 4, signal);
+      await this.#cluster.call(node, "ReceiveLog", request).catch(() => undefined);
+    }
   }
 
   async #sendAll(node: ClusterNode, progressed: () => void): Promise<void> {

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import type { NodeBudgets } from "../budgets/budgets.ts";
+import type { IncomingLogs } from "../features/named-logs/incoming-logs.ts";
 import type { NamedLogs } from "../features/named-logs/named-logs.ts";
 import type { RemoteEraser } from "../features/named-logs/remote-eraser.ts";
 import type { CopyDetector } from "../guards/copy-detector.ts";
@@ -13,6 +14,7 @@ export function problemsOfNode(
   named: NamedLogs,
   eraser: RemoteEraser,
   copy: CopyDetector,
+  _incoming: IncomingLogs,
 ): readonly Problem[] {
   const unknown = named.unknownPaths.join(", ");
   const slow = "its link was much slower than those between the other nodes when it last led";

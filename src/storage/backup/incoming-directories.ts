@@ -143,12 +143,21 @@ export class IncomingDirectories {
   /** Returns the size of the files that a directory has received. */
   bytesOf(key: string): Promise<number> {
     return this.#turns.run(async () => {
-      if (this.#steps.get(key) !== "receiving") return 0;
+      const step = this.#steps.get(key);
       let bytes = 0;
-      for (const path of await this.#filesIn(this.#pathOf(key, "receiving"))) {
-        bytes += await withFile(this.#fileSystem, path, "read", (file) => file.size());
+      for (const path of step === undefined ? [] : await this.#filesIn(this.#pathOf(key, step))) {
+        const size = withFile(this.#fileSystem, path, "read", (file) => file.size());
+        // A completion may rename or delete the file meanwhile.
+        bytes += await (step === "completing" ? size.catch(() => 0) : size);
       }
       return bytes;
+    });
+  }
+
+  /** Forgets the directories that an operator has deleted. */
+  forgetDeleted(): Promise<void> {
+    return this.#turns.run(async () => {
+      for (const key of this.#steps.keys()) await this.#confirmedStep(key);
     });
   }
 

@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { cipherOf, type LogRef, type NamedLog } from "../../../src/common/log-id.ts";
 import { partitionsOf } from "../../../src/common/partition-name.ts";
-import { copyOneLog } from "../../../src/offline/one-log/copy-one-log.ts";
+import { copyOneLog, type CopyOneOptions } from "../../../src/offline/one-log/copy-one-log.ts";
 import {
   restoreOneLog,
   type RestoreOneOptions,
@@ -88,12 +88,12 @@ export class OneLogCluster extends LogsCluster {
     return this.result(this.startRestore(...args));
   }
 
-  async copy(log: string, name: string, dryRun = false) {
+  async copy(log: string, name: string, options: Partial<CopyOneOptions> = {}) {
     const partitions = await this.partitions(log);
     const cluster = this.connect();
     const place = { fileSystem: new SimDisk().mount(), folder: "temporary", wallMs: this.wallMs };
     const sourcesOf = (partition: NamedLog) => this.#sourcesOf(cluster, partition);
-    return this.result(copyOneLog({ ...place, cluster, name, dryRun, partitions, sourcesOf }));
+    return this.result(copyOneLog({ ...place, cluster, name, partitions, sourcesOf, ...options }));
   }
 
   async partitions(name: string): Promise<readonly [NamedLog, ...NamedLog[]]> {

@@ -5,7 +5,7 @@ import { seededRandom } from "../../../src/common/ports.ts";
 import { sleep } from "../../../src/common/scope.ts";
 import type { Progress } from "../../../src/offline/one-log/add-log.ts";
 import { restoreBackup } from "../../../src/offline/restore/restore-backup.ts";
-import { UNCLAIMED_MS } from "../../../src/runtime/features/named-logs/incoming-logs.ts";
+import { UNCLAIMED_MS } from "../../../src/runtime/features/named-logs/waiting-files.ts";
 import { lowBytes } from "../../../src/sim/options.ts";
 import { withOldPeers } from "../../runtime/features/named-logs/logs-cluster.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
@@ -251,7 +251,7 @@ describe("a copy", () => {
   it("is accepted again only while the original has no further record", async () => {
     const cluster = await OneLogCluster.founded(12);
     const [orders] = await cluster.topic("orders", [2]);
-    expect((await cluster.copy("orders", "test", true)).outcome).toBe("planned");
+    expect((await cluster.copy("orders", "test", { dryRun: true })).outcome).toBe("planned");
     expect((await cluster.copy("orders", "test")).outcome).toBe("added");
     expect((await cluster.copy("orders", "test")).outcome).toBe("unchanged");
     await cluster.on(orders).fill(1);

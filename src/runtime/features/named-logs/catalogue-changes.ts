@@ -91,6 +91,7 @@ export class CatalogueChanges implements CatalogueApi {
       if (published().created !== undefined) return published();
 
       const partitions = partitionsOfIncoming(log);
+      using _files = this.#incoming.hold(partitions);
       const isStaged = !onlyChecks && (await this.#incoming.hasStaged(partitions));
       // Nothing is awaited from here to the entry, so that the members stay those that are checked.
       checkNewName(name, replica);

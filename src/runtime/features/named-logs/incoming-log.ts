@@ -31,9 +31,11 @@ interface IncomingFiles {
   readonly completion: Completion;
 }
 
+export const PREFIX_LENGTH = 16;
+
 /** Returns how the keys of a log's directories begin. So the rights to a name apply to a key. */
 export function keyPrefixOf(name: string): string {
-  return hashOf(name).slice(0, 16);
+  return hashOf(name).slice(0, PREFIX_LENGTH);
 }
 
 /** @throws LogError INVALID_ARGUMENT */

@@ -1,7 +1,6 @@
 import { CLUSTER_VERSION } from "../../../common/cluster-version.ts";
 import { FatalError, LogError } from "../../../common/errors.ts";
-import { DEFAULT_LOG, type LogId, sequenceOf } from "../../../common/log-id.ts";
-import type { Cancel } from "../../../common/ports.ts";
+import { DEFAULT_LOG, type LogId } from "../../../common/log-id.ts";
 import { sizeText } from "../../../common/text/event-text.ts";
 import { isBackupFile } from "../../../storage/backup/backup-folder.ts";
 import type { IncomingDirectories } from "../../../storage/backup/incoming-directories.ts";
@@ -16,10 +15,7 @@ import type {
 import type { LocalLog } from "../../local-log.ts";
 import type { IncomingApi } from "../../node-api.ts";
 import { type IncomingPartition, keyPrefixOf, partitionsOfIncoming } from "./incoming-log.ts";
-
-/** Files that no log has claimed are deleted when no call has used them for this long. */
-export const UNCLAIMED_MS = 86_400_000;
-const SWEEP_EVERY_MS = 3_600_000;
+import { WaitingFiles } from "./waiting-files.ts";
 
 /**
  * Receives the files of restored and copied logs on this node
@@ -30,16 +26,20 @@ export class IncomingLogs implements IncomingApi {
   readonly #named: NamedDirectories;
   readonly #directories: IncomingDirectories;
   readonly #space: DirectorySpace;
-  /** When each directory was last used, or first seen by this process. */
-  readonly #usedMs = new Map<string, number>();
-  #cancelSweep: Cancel | undefined;
+  readonly #waiting: WaitingFiles;
   #isStarted = false;
 
-  constructor(defaultLog: LocalLog, named: NamedDirectories, space: DirectorySpace) {
+  constructor(
+    defaultLog: LocalLog,
+    named: NamedDirectories,
+    space: DirectorySpace,
+    namedLogs: () => readonly LocalLog[],
+  ) {
     this.#defaultLog = defaultLog;
     this.#named = named;
     this.#directories = named.incoming;
     this.#space = space;
+    this.#waiting = new WaitingFiles(defaultLog, named, space, namedLogs);
   }
 
   /** The number of directories that wait for their logs. */
@@ -47,26 +47,32 @@ export class IncomingLogs implements IncomingApi {
     return this.#directories.steps.size;
   }
 
+  get problem(): string | undefined {
+    return this.#waiting.problem;
+  }
+
   /** Call it when the directories on the disk are known. */
   start(): void {
     this.#isStarted = true;
-    for (const key of this.#directories.steps.keys()) this.#use(key);
+    this.#waiting.start();
   }
 
   stop(): void {
     this.#isStarted = false;
-    this.#cancelSweep?.();
+    this.#waiting.stop();
   }
 
   /** The logs that exist need the space more than one that has not arrived yet. */
   diskIsLow(): void {
-    if (this.#isStarted && this.count > 0) this.#discard((_, step) => step === "receiving");
+    if (!this.#isStarted || this.count === 0) return;
+    this.#directories.discard((_, step) => step === "receiving").catch(this.#defaultLog.unexpected);
   }
 
   receive(log: WireIncomingLog, onlyChecks: boolean): Promise<ReceiveLogResponse["partitions"]> {
     return this.#serve(async () => {
       const partitions = partitionsOfIncoming(log);
-      const keys = partitions.flatMap(({ files }) => files?.key ?? []);
+      const keys = keysOf(partitions);
+      for (const key of keys) this.#waiting.use(key);
       const isPublished = this.#catalogue.some(({ origin }) => keys.includes(origin?.key ?? ""));
       if (isPublished) return partitions.map(() => ({ key: "", step: "staged" }));
 
@@ -76,12 +82,22 @@ export class IncomingLogs implements IncomingApi {
         return [];
       }
 
-      await this.#directories.discard((key, step) => isOutdated(log.name, keys, key, step));
+      // The disk may have room for only one attempt. One that is being completed goes after that.
+      const outdated = this.#outdated(log.name, partitions);
+      await this.#directories.discard(
+        (key, step) => step === "receiving" && outdated.includes(key),
+      );
+      const at = (step: string) =>
+        outdated.filter((key) => this.#directories.steps.get(key) === step);
+      if (at("completing").length > 0)
+        return partitions.map(() => ({ key: "", step: "completing" }));
+      await this.#waiting.release(at("staged"));
+
       await this.#named.createList();
       const steps: { key: string; step: string }[] = [];
       for (const { files } of partitions) {
-        if (files !== undefined) this.#use(files.key);
         const step = files && (await this.#directories.advance(files.key, files.completion));
+        if (files !== undefined) this.#waiting.use(files.key);
         steps.push({ key: files?.key ?? "", step: step ?? "staged" });
       }
       return steps;
@@ -108,17 +124,21 @@ export class IncomingLogs implements IncomingApi {
           hint: "call ReceiveLog again",
         });
       }
-      this.#use(key);
+      this.#waiting.use(key);
       return next;
     });
+  }
+
+  /** Keeps the files of these partitions on the disk while this node publishes their log. */
+  hold(partitions: readonly IncomingPartition[]): Disposable {
+    return this.#waiting.hold(keysOf(partitions));
   }
 
   /** Whether this node has all files of these partitions. */
   hasStaged(partitions: readonly IncomingPartition[]): Promise<boolean> {
     return this.#serve(async () => {
-      for (const key of partitions.flatMap(({ files }) => files?.key ?? [])) {
+      for (const key of keysOf(partitions)) {
         if (!(await this.#directories.isStaged(key))) return false;
-        this.#use(key);
       }
       return true;
     });
@@ -165,21 +185,26 @@ export class IncomingLogs implements IncomingApi {
 
   async #checkRoom(name: string, partitions: readonly IncomingPartition[]): Promise<void> {
     const { steps } = this.#directories;
-    const keys = partitions.flatMap(({ files }) => files?.key ?? []);
-    const left = partitions.filter(
-      ({ files }) => (steps.get(files?.key ?? "") ?? "receiving") === "receiving",
-    );
+    const hasArrived = (key = ""): boolean => (steps.get(key) ?? "receiving") !== "receiving";
+    const left = partitions.filter(({ files }) => !hasArrived(files?.key));
     let bytes = left.reduce((sum, one) => sum + one.bytes, 0);
     // Each segment gets an index file.
     const count = left.reduce((sum, { files }) => sum + 2 * (files?.completion.files ?? 0), 0);
     if (await this.#space.hasRoomFor(bytes, count)) return;
 
     // The files of earlier attempts are either kept or replaced.
-    for (const [key, step] of steps) {
-      const isReused = keys.includes(key) || isOutdated(name, keys, key, step);
-      if (isReused) bytes -= await this.#directories.bytesOf(key);
+    for (const key of [...keysOf(left), ...this.#outdated(name, partitions)]) {
+      bytes -= await this.#directories.bytesOf(key);
     }
-    if (!(await this.#space.hasRoomFor(bytes, count))) throw this.#noRoom(name, bytes);
+    if (bytes <= 0 || (await this.#space.hasRoomFor(bytes, count))) return;
+    throw this.#noRoom(name, bytes);
+  }
+
+  /** Returns the keys of the attempts to send other files for the same name. */
+  #outdated(name: string, partitions: readonly IncomingPartition[]): readonly string[] {
+    const [prefix, own] = [keyPrefixOf(name), keysOf(partitions)];
+    const all = [...this.#directories.steps.keys()];
+    return all.filter((key) => key.startsWith(prefix) && !own.includes(key));
   }
 
   #noRoom(name: string, bytes?: number): LogError {
@@ -188,36 +213,6 @@ export class IncomingLogs implements IncomingApi {
     return new LogError("STORAGE_FULL", message, {
       hint: "free some space there; `balsa status` shows how much each node has",
     });
-  }
-
-  #use(key: string): void {
-    const { clock, scheduler } = this.#defaultLog.context;
-    this.#usedMs.set(key, clock.nowMs());
-    if (this.#isStarted) this.#cancelSweep ??= scheduler.after(SWEEP_EVERY_MS, () => this.#sweep());
-  }
-
-  #sweep(): void {
-    const { clock, scheduler } = this.#defaultLog.context;
-    for (const key of this.#usedMs.keys()) {
-      if (!this.#directories.steps.has(key)) this.#usedMs.delete(key);
-    }
-    this.#cancelSweep =
-      this.count === 0 ? undefined : scheduler.after(SWEEP_EVERY_MS, () => this.#sweep());
-
-    // A node whose disk is nearly full opens a new log only later.
-    const { created, logs } = this.#named.list;
-    const isAwaited = (key: string): boolean =>
-      this.#catalogue.some(
-        ({ id, origin }) =>
-          origin?.key === key && (logs.get(id) === "creating" || sequenceOf(id) > created),
-      );
-    const isOld = (key: string): boolean =>
-      clock.nowMs() - (this.#usedMs.get(key) ?? 0) >= UNCLAIMED_MS;
-    this.#discard((key) => isOld(key) && !isAwaited(key));
-  }
-
-  #discard(isUnwanted: Parameters<IncomingDirectories["discard"]>[0]): void {
-    this.#directories.discard(isUnwanted).catch(this.#defaultLog.unexpected);
   }
 
   /** No log uses these files yet, so their errors fail the call and do not halt the node. */
@@ -246,10 +241,6 @@ export function lackedKey(keyId: string, who: string): LogError {
   });
 }
 
-/**
- * Whether a directory has an unfinished attempt to send other files for the same name. A staged one
- * stays, because its log may be published at any moment.
- */
-function isOutdated(name: string, keys: readonly string[], key: string, step: string): boolean {
-  return step === "receiving" && key.startsWith(keyPrefixOf(name)) && !keys.includes(key);
+function keysOf(partitions: readonly IncomingPartition[]): readonly string[] {
+  return partitions.flatMap(({ files }) => files?.key ?? []);
 }

@@ -111,6 +111,8 @@ export interface NodeApi {
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   readonly incoming: IncomingApi;
+  /** Whether this node or a member has known a program that builds its state from the default log. */
+  readonly hasStateMachine: boolean;
   readonly limits: NodeLimits;
   readonly processor: ProcessorLoad;
   /** Returns the problems that the member `nodeId` has reported to this node. */

@@ -187,7 +187,13 @@ export class LogNode implements NodeApi {
       directory,
       registry: ports.metrics ?? new NodeMetrics(),
       problems: () => {
-        const own = problemsOfNode(this.#default, this.#named, this.#eraser, this.#copy, this.incoming);
+        const own = problemsOfNode(
+          this.#default,
+          this.#named,
+          this.#eraser,
+          this.#copy,
+          this.incoming,
+        );
         return [...(ports.problems?.() ?? []), ...own];
       },
       connect: () => transport,
@@ -204,7 +210,9 @@ export class LogNode implements NodeApi {
       diskForgot: (reason) => this.#diskId.diskForgot(reason),
       canBecomeNonVoter: () => canBecomeNonVoter(this.#default),
     });
-    const incoming = new IncomingLogs(this.#default, directories, directory.space, () => this.#named.all());
+    const incoming = new IncomingLogs(this.#default, directories, directory.space, () =>
+      this.#named.all(),
+    );
     this.incoming = incoming;
     this.#named = new NamedLogs(host, this.#default, directories, incoming);
     this.#members = new LogMembers(this.#default, this.#named);
@@ -271,6 +279,10 @@ export class LogNode implements NodeApi {
 
   onMembersChange(listener: () => void): void {
     this.#context.members.onChange(listener);
+  }
+
+  get hasStateMachine(): boolean {
+    return this.#default.validation.hasStateMachine;
   }
 
   get limits(): NodeLimits {

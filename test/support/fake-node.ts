@@ -56,6 +56,7 @@ const noNamedLogs = () => new LogError("UNAVAILABLE", "a fake node has only the 
  */
 export class FakeNode implements NodeApi, LogApi {
   limits = NODE_LIMITS;
+  hasStateMachine = false;
   processor = { delayMs: 0, isShort: false, after: systemScheduler.after.bind(systemScheduler) };
   problemsOfPeer = () => [];
   readonly nodeId: NodeId;

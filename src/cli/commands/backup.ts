@@ -149,6 +149,11 @@ function summaryOf(backup: Backup) {
 
 type Row = ReturnType<typeof countsOf>;
 
+function lastRecordText({ lastRecordAt }: Row): string {
+  if (lastRecordAt === undefined) return "unknown";
+  return lastRecordAt === null ? "none" : new Date(lastRecordAt).toISOString();
+}
+
 export const list = defineCommand({
   details:
     "A restore can end anywhere between FROM and TO: what lies before FROM is compacted, or was\n" +
@@ -172,7 +177,7 @@ export const list = defineCommand({
         : []),
       { header: "FROM", align: "right", value: ({ start }) => start.offset },
       { header: "TO", align: "right", value: ({ end }) => end.offset },
-      { header: "LAST RECORD", value: ({ end }) => new Date(end.timestamp).toISOString() },
+      { header: "LAST RECORD", value: lastRecordText },
       { header: "FILES", align: "right", value: ({ files }) => files },
       { header: "BYTES", align: "right", value: ({ bytes }) => bytes },
       { header: "NEW", align: "right", value: ({ newBytes }) => newBytes },

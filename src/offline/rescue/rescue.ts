@@ -17,8 +17,9 @@ import {
   type FileSystem,
 } from "../../storage/disk/file-system.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
-import { namedLogPath } from "../../storage/disk/layout.ts";
+import { namedLogPath, STATE_MARK_FILE } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
+import { MarkFile } from "../../storage/disk/mark-file.ts";
 import { readRecordPair, winnerOf, writeRecord } from "../../storage/disk/paired-record.ts";
 import { rangeText } from "../../storage/log-layout.ts";
 import type { Voter } from "../../storage/types.ts";
@@ -210,7 +211,13 @@ export class Rescue {
     }
     await retire(fileSystem, path, "its rescue was interrupted; next: run `balsa rescue` again");
 
-    // This comes first, because a repeated rescue no longer finds a renewed log among the lost.
+    // The new cluster no longer meets the members that know of the program.
+    const markIn = (directory: string) => new MarkFile(fileSystem, directory, STATE_MARK_FILE);
+    for (const other of this.survivors) {
+      if (await markIn(other.path).exists()) await markIn(path).set(true);
+    }
+
+    // A repeated rescue no longer finds a renewed log among the lost, so this precedes the renewal.
     for (const one of decided.journaled) await keepFrames(fileSystem, one.path, one.frames);
 
     let hasLogs: true | undefined;

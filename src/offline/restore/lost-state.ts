@@ -5,7 +5,7 @@ import { corruptionOf, readStoredLog } from "../../storage/backup/check-backup.t
 import { type BackupPlace, entriesIn } from "../../storage/backup/restore-log.ts";
 import { findSavedState, stateLossText } from "../offline-state.ts";
 import { firstOffsetOf } from "./best-copy.ts";
-import type { PlannedLog } from "./restore-plan.ts";
+import type { PlannedLog, RestorePlan } from "./restore-plan.ts";
 
 /** The loss of the state that a program builds from the default log. */
 export interface LostState {
@@ -13,6 +13,19 @@ export interface LostState {
   readonly fix: string;
   /** False if the log is encrypted, so that the loss is only possible. */
   readonly isCertain: boolean;
+}
+
+/**
+ * Notes in the plan whether a program builds its state from the default log. A saved state in the
+ * log shows that too, because backups of older releases have no mark.
+ */
+export async function withStateMark(place: BackupPlace, plan: RestorePlan): Promise<RestorePlan> {
+  const [log, ...named] = plan.logs;
+  const search = () => findSavedState(entriesIn(place, log.contents, "all"), firstOffsetOf(log));
+  const hasStateMachine =
+    log.backups.some((backup) => backup.hasStateMachine) ||
+    (await search()).lastPiece !== undefined;
+  return { ...plan, logs: [{ ...log, hasStateMachine }, ...named] };
 }
 
 /** Finds out whether the restore ends the default log before its only usable state snapshot. */

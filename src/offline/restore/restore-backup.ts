@@ -6,8 +6,9 @@ import type { Control } from "../../statemachine/control.ts";
 import { restoreLog } from "../../storage/backup/restore-log.ts";
 import { IDENTITY_FORMAT, initialChain } from "../../storage/disk/identity.ts";
 import type { FileSystem } from "../../storage/disk/file-system.ts";
-import { LOCK_FILE, namedLogPath } from "../../storage/disk/layout.ts";
+import { LOCK_FILE, namedLogPath, STATE_MARK_FILE } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
+import { MarkFile } from "../../storage/disk/mark-file.ts";
 import { writeRecord } from "../../storage/disk/paired-record.ts";
 import type { ClusterIdentity, Voter } from "../../storage/types.ts";
 import { initialIdentityOf } from "../../runtime/features/named-logs/initial-identity.ts";
@@ -22,7 +23,7 @@ import {
   settingsWarnings,
 } from "./added-entries.ts";
 import { ofLastCluster } from "./histories.ts";
-import { type LostState, lostStateOf } from "./lost-state.ts";
+import { type LostState, lostStateOf, withStateMark } from "./lost-state.ts";
 import {
   clusterVersionOf,
   type PlannedLog,
@@ -64,7 +65,7 @@ export async function restoreBackup(given: RestoreOptions): Promise<Restored> {
   const { fileSystem, nodes, dryRun = false, keepAll = false, wallMs = 0 } = options;
   for (const { path } of dryRun ? [] : nodes) await requireEmpty(fileSystem, path);
 
-  const plan = await planRestore(options);
+  const plan = await withStateMark(options, await planRestore(options));
   const notes = [
     ...(keepAll ? [] : retentionWarnings(plan, wallMs)),
     ...settingsWarnings(plan),
@@ -158,6 +159,8 @@ async function writeNode(
     });
     await writeRecord(fileSystem, directory, IDENTITY_FORMAT, { ...node, ...founding });
   }
+
+  await new MarkFile(fileSystem, path, STATE_MARK_FILE).set(main.hasStateMachine === true);
 
   const { created, logs } = changes.reduce(applyCatalogue, main.state.catalogue);
   const hasLogs = created > 0 || undefined;

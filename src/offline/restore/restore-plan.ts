@@ -60,6 +60,8 @@ export interface PlannedLog extends NamedLog, BestCopy {
   readonly hasMergedSettings?: boolean;
   /** True if the default log has lost records or changes so that a deleted log can come back. */
   readonly isSetBack?: boolean;
+  /** True if a program builds its state from this log, so that the nodes ignore its retention. */
+  readonly hasStateMachine?: boolean;
 }
 
 /** A log that the new cluster does not have, although one could expect it. */

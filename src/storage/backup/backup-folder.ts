@@ -101,7 +101,11 @@ export interface BackupLog {
    * up to 0.4.0 did not record it.
    */
   readonly logStartOffset?: number | undefined;
-  /** The number of bytes that no earlier backup had. */
+  /** The time of the last record, or null without records. Releases up to 0.12.0 omit it. */
+  readonly lastRecordAt?: number | null | undefined;
+  /** Set if a program builds its state from this log. Releases up to 0.12.0 omit it. */
+  readonly hasStateMachine?: true | undefined;
+  /** The number of bytes that this backup has written, because the folder lacked them. */
   readonly newBytes: number;
   /** The files of the snapshot, if there is one, followed by the segments, oldest first. */
   readonly files: readonly BackupFile[];
@@ -137,9 +141,18 @@ export interface MissingLog extends NamedLog {
 /** Returns the logs that a backup holds, with the default log first. */
 export function logsOf(backup: Backup): readonly (BackupLog & Partial<NamedLog>)[] {
   const { nodeId, start, end, logStartOffset, newBytes, files, logs = [] } = backup;
-  return lacks(backup, "")
-    ? logs
-    : [{ nodeId, start, end, logStartOffset, newBytes, files }, ...logs];
+  const { hasStateMachine, lastRecordAt } = backup;
+  const own = {
+    nodeId,
+    start,
+    end,
+    logStartOffset,
+    lastRecordAt,
+    hasStateMachine,
+    newBytes,
+    files,
+  };
+  return lacks(backup, "") ? logs : [own, ...logs];
 }
 
 /** Returns the backup's copy of the log with this id. The id of the default log is "". */
@@ -395,7 +408,7 @@ function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string
 }
 
 function logIn(fields: JsonFields): BackupLog | string {
-  const { nodeId, logStartOffset, newBytes, files } = fields;
+  const { nodeId, logStartOffset, lastRecordAt, hasStateMachine, newBytes, files } = fields;
   const [start, end] = [positionIn(fields["start"]), positionIn(fields["end"])];
   if (!isText(nodeId)) return "a name is missing";
   if (!isCount(newBytes)) return "a number is missing";
@@ -407,6 +420,8 @@ function logIn(fields: JsonFields): BackupLog | string {
     start,
     end,
     ...(isCount(logStartOffset) && { logStartOffset }),
+    ...((lastRecordAt === null || isCount(lastRecordAt)) && { lastRecordAt }),
+    ...(hasStateMachine === true && { hasStateMachine }),
     newBytes,
     files,
   };

@@ -25,8 +25,9 @@ import {
   storedPath,
   storeFile,
 } from "./backup-folder.ts";
-import { faultInFile, whyUnusable } from "./check-backup.ts";
+import { faultInFile, type StoredSegment, whyUnusable } from "./check-backup.ts";
 import { uncovered } from "./coverage.ts";
+import { lastRecordTime } from "./restore-log.ts";
 
 /**
  * Identifies a file of a node. `index` is the first entry of a segment, or the last entry that a
@@ -49,6 +50,8 @@ export interface BackupSource {
   readonly rolledAt?: number;
   /** Returns the oldest offset that the node offers to readers now. */
   logStartOffset(): Promise<number>;
+  /** Whether the node knows of a program that builds its state from this log. */
+  hasStateMachine?(): Promise<boolean>;
   /** Lists the segments of the node's log, oldest first, including those in remote storage. */
   segments(): Promise<readonly ListedSegment[]>;
   /** Reads a piece of a file from `position`. Returns undefined if the node has no intact copy. */
@@ -172,6 +175,8 @@ class Copy {
   readonly #files: BackupFile[] = [];
   readonly #stored: StoredFiles;
   #newBytes = 0;
+  /** The newest of the copied segments that has a record. */
+  #lastWithRecords: StoredSegment | undefined;
 
   constructor(options: CopyOptions, stored: StoredFiles) {
     this.#stored = stored;
@@ -216,7 +221,26 @@ class Copy {
     const files = this.#files.toSorted(
       (a, b) => Number(a.kind === "segment") - Number(b.kind === "segment"),
     );
-    return { nodeId, start, end, logStartOffset, newBytes: this.#newBytes, files };
+    const lastRecordAt = await this.#lastRecordAt(base?.manifest, logStartOffset, end);
+    const mark = (await sources[0].hasStateMachine?.()) === true && {
+      hasStateMachine: true as const,
+    };
+    const newBytes = this.#newBytes;
+    return { nodeId, start, end, logStartOffset, lastRecordAt, ...mark, newBytes, files };
+  }
+
+  /** A segment's own times include its entries without records, such as the backup's roll. */
+  async #lastRecordAt(
+    manifest: Manifest | undefined,
+    logStartOffset: number,
+    end: BackupPosition,
+  ): Promise<number | null> {
+    if (end.offset <= logStartOffset) return null;
+    if (this.#lastWithRecords === undefined) {
+      const last = manifest?.files.findLast(({ records }) => records > 0);
+      return last !== undefined && last.nextOffset > logStartOffset ? last.lastTimestamp : null;
+    }
+    return lastRecordTime(this.#options, this.#lastWithRecords);
   }
 
   /**
@@ -284,6 +308,7 @@ class Copy {
       isNew = this.#stored.get(storedPath(this.#options.folder, file)) !== 0;
       expected = startAfter(footer);
       end = endOf(footer);
+      if (footer.nextOffset > footer.baseOffset) this.#lastWithRecords = { file, footer };
     }
     return end;
   }

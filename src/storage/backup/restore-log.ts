@@ -141,6 +141,23 @@ async function* framesIn(stored: File, footer: FooterSummary): AsyncIterable<Fou
   }
 }
 
+/** Returns the time of the last record in a stored segment, or null if it has none. */
+export function lastRecordTime(
+  { fileSystem, folder }: BackupPlace,
+  { file, footer }: StoredSegment,
+): Promise<number | null> {
+  return withFile(fileSystem, storedPath(folder, file), "read", async (stored) => {
+    let time: number | null = null;
+    for await (const { frames } of framesIn(stored, footer)) {
+      for (let at = 0; at < frames.count; at++) {
+        const { recordCount, timestamp } = frames.header(at);
+        if (recordCount > 0) time = timestamp;
+      }
+    }
+    return time;
+  });
+}
+
 /** Yields the restored entries that change the state of the log, in order. */
 export function changesIn(
   place: BackupPlace,

@@ -119,7 +119,7 @@ export class StoppedState {
     return embedded === undefined && isDefaultLog(logRef) && voters.length === 1;
   }
 
-  /** A directory of an older release has no mark, and neither has a restored one. */
+  /** A directory of an older release has no mark. */
   async #hasState(): Promise<boolean> {
     const { fileSystem, options, remoteStore } = this.#context;
     if (remoteStore === undefined) return this.#searchLog();

@@ -2,6 +2,7 @@ import { Writable } from "node:stream";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
 import { messageAbout } from "../common/log-hints.ts";
 import type { Cancel } from "../common/ports.ts";
+import { withoutReturn } from "../input/input-encoding.ts";
 import { JsonObjects } from "../input/json-objects.ts";
 import { LineSplitter } from "../input/line-splitter.ts";
 import { recordSize } from "../wire/records/record-batch.ts";
@@ -173,7 +174,7 @@ export class LineStream extends Writable {
   async #addBacklog(): Promise<void> {
     for (let chunk = this.#backlog[0]; chunk !== undefined; chunk = this.#backlog[0]) {
       for (const text of chunk.texts) {
-        const line = this.#lineOf(text);
+        const line = this.#lineOf(withoutReturn(text));
         if (recordSize({ ...line, headers: [] }) > MAX_RECORD_BYTES) {
           this.#buffer.drop("tooLarge");
           continue;

@@ -73,6 +73,16 @@ async function records(): Promise<{ key: unknown; value: string | null }[]> {
 const values = async () => (await records()).map(({ value }) => value);
 
 describe("The stream of the pino transport", () => {
+  it("stores no line end if pino ends its lines with CRLF", async () => {
+    open();
+
+    await write('{"n":1}\r\n{"n":2}\r');
+    await write("\n");
+    await flush();
+
+    expect(await values()).toEqual(['{"n":1}', '{"n":2}']);
+  });
+
   it("stores each line byte for byte, however the chunks are cut", async () => {
     open();
     for (const byte of Buffer.from('{"took":1.50}\nnot JSON: é\nlast')) {

@@ -26,6 +26,11 @@ const READERS: readonly (readonly [name: string, reader: Reader, first: string])
   ["a tail", (log) => loopOver(log.tail({ from: "end", codec })), "new"],
   ["a tail of the last record", (log) => loopOver(log.tail({ from: { last: 1 }, codec })), "old"],
   ["a watch", (log) => loopOver(log.view({ codec }).watch()), "new"],
+  [
+    "a new group",
+    (log) => loopOver(log.group("g", { from: "end", autoCommit: true, codec })),
+    "new",
+  ],
   ["a new queue", firstJob, "new"],
 ];
 

@@ -6,6 +6,7 @@ import { LeaderLivenessCheck } from "../producer/append-stream.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import { MemberStream } from "./member-stream.ts";
 import type { From, KeyFilter } from "../reading/read-options.ts";
+import { dependsOnEnd, EarlyStart } from "../reading/early-start.ts";
 import { startOffset } from "../reading/positions.ts";
 import { Retries, SETTLED_MS } from "../connection/retries.ts";
 
@@ -41,6 +42,8 @@ export class GroupMember {
   #term = 0;
   /** The offset at which the group begins if it is new. */
   #first: number | undefined;
+  /** The search for a first offset that depends on the log's end, until a join takes it. */
+  #earlyStart: EarlyStart<number> | undefined;
   /** The scope that lasts from joining the group until leaving it. */
   #joined: Scope | undefined;
   #isActive = false;
@@ -49,6 +52,12 @@ export class GroupMember {
   constructor(context: ClientContext, settings: MemberSettings) {
     this.#context = context;
     this.#settings = settings;
+
+    const { from = "start", keys, source } = settings;
+    if (dependsOnEnd(from)) {
+      const find = (signal: AbortSignal) => startOffset(source, from, { signal }, keys);
+      this.#earlyStart = new EarlyStart(source, find);
+    }
   }
 
   /** True while this member has a stream on which the leader has activated it. */
@@ -70,6 +79,7 @@ export class GroupMember {
    * with `reason`.
    */
   leave(reason: LogError): void {
+    this.#earlyStart?.cancel(reason);
     this.#joined?.end(reason);
     this.#joined = undefined;
     this.#isActive = false;
@@ -118,7 +128,10 @@ export class GroupMember {
   async #serve(address: string, retries: Retries, left: AbortSignal): Promise<LogError> {
     const { from = "start", keys, leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
     const sourceId = source === this.#context ? undefined : await logIdOf(source, { signal: left });
-    this.#first ??= await startOffset(source, from, { signal: left }, keys);
+    const earlyStart = this.#earlyStart;
+    this.#earlyStart = undefined;
+    this.#first ??= await (earlyStart?.take(left) ??
+      startOffset(source, from, { signal: left }, keys));
     const channel = await this.#context.binding.channel(address, left);
     source.binding.requireOnePartition();
     left.throwIfAborted();

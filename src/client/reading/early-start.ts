@@ -1,6 +1,7 @@
 // A start such as "end" means the end at the program's call, but only a node knows that offset. So
 // the call asks at once, and the client's later appends to that log wait for the answer. Otherwise
 // an append could overtake the question, and the reader would begin after its record.
+import type { LogError } from "../../common/errors.ts";
 import { Scope } from "../../common/scope.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import { lastRecordsIn, type TailOptions } from "./read-options.ts";
@@ -35,5 +36,9 @@ export class EarlyStart<T> {
   async take(signal: AbortSignal): Promise<T> {
     using _ = this.#scope.follow(signal);
     return await this.#found;
+  }
+
+  cancel(reason: LogError): void {
+    this.#scope.end(reason);
   }
 }

@@ -8,12 +8,13 @@ import {
   MAX_RECORD_HEADERS,
 } from "../common/limits.ts";
 import { classOf, isBytes, isDate, isPromise, messageOf } from "../common/realms.ts";
+import { otherUnitOf } from "../common/time-units.ts";
 import { asBuffer } from "../wire/codecs/short-text.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { frameBatch } from "../wire/records/frame-records.ts";
 import { tooManyHeaders } from "../wire/records/header-limit.ts";
 import { exactHeaders, mapHeaders } from "../wire/records/header-map.ts";
-import { fieldsText, lostFields } from "../input/place-fields.ts";
+import { fieldsText, lostFields, wasRead } from "../input/place-fields.ts";
 import {
   type BatchRecord,
   encodeRecordBatch,
@@ -135,6 +136,13 @@ function batchTooLarge(bytes: number): LogError {
   return withReason("batchTooLarge", new LogError("RECORD_TOO_LARGE", message, { hint }));
 }
 
+const IS_COPY = Symbol("is a copy");
+
+/** Marks a record whose `createTime` is stored as it is, because it comes from a stored record. */
+export function asCopy<V>(input: AppendInput<V>): AppendInput<V> {
+  return input.createTime === undefined ? input : Object.assign(input, { [IS_COPY]: true });
+}
+
 const RECORD_HINT = "a record is { key, value, headers }; only the value is needed";
 
 /** Encodes one record. @throws LogError INVALID_ARGUMENT if it cannot be stored as given */
@@ -163,6 +171,15 @@ export function toBatchRecord<V>(input: Appendable<V>, codec: Codec<V>): NewReco
   }
   const lost = others && lostFields(others, key !== undefined, Reflect.get(input, "type"));
   if (lost !== undefined && lost.length > 0) throw wouldLose(lost);
+
+  // A copy keeps the time of its original, which a Kafka client may have given in any unit.
+  const unit = hasValidTime && createTime !== undefined ? otherUnitOf(createTime) : undefined;
+  if (unit !== undefined && !(IS_COPY in input) && !wasRead(others ?? [])) {
+    throw invalid(
+      `createTime is ${createTime}, which looks like ${unit}`,
+      "give whole milliseconds since 1970, as Date.now() does",
+    );
+  }
 
   return {
     key: key === undefined || key === null ? undefined : bytesOf(key, "the key"),
@@ -355,13 +372,33 @@ const bytes: Codec<Uint8Array> = { encode: plainBytes, decode: (value) => value 
 /** The codec of producers that were not given one. */
 export const plainValues: Codec<string | Uint8Array> = bytes;
 
-/** Returns a codec that stores strings and bytes as they are, and uses `codec` for other values. */
+/**
+ * Returns the codec for the results of a reader that has `codec`. Bytes are stored as they are. A
+ * string may be a text or a value of the codec, so it is refused where the two differ.
+ */
 export function plainOr(codec: Codec<unknown> = plainValues): Codec<unknown> {
-  const isPlain = (value: unknown) => typeof value === "string" || isBytes(value);
-  return {
-    encode: (value) => (isPlain(value) ? plainValues.encode(value) : codec.encode(value)),
-    decode: (encoded) => codec.decode(encoded),
+  if (codec === bytes) return codec;
+
+  const encodeValue = (value: unknown): Uint8Array => {
+    if (typeof value !== "string") return isBytes(value) ? value : codec.encode(value);
+    const plain = plainBytes(value);
+    if (codec === text || !encodesOtherwise(codec, value, plain)) return plain;
+    throw invalid(
+      "the value is a string, which may be a text or a value of the codec",
+      "give bytes: codec.encode(string) is read back as the same string with that codec, " +
+        "and Buffer.from(string) stores the text as it is",
+    );
   };
+  return { encode: encodeValue, decode: (encoded) => codec.decode(encoded) };
+}
+
+function encodesOtherwise(codec: Codec<unknown>, string: string, plain: Uint8Array): boolean {
+  try {
+    return Buffer.compare(codec.encode(string), plain) !== 0;
+  } catch {
+    // Strings are no values of this codec.
+    return false;
+  }
 }
 
 /** The classes whose content survives JSON encoding. */

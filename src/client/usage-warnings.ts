@@ -1,6 +1,6 @@
 import { invalid } from "../common/errors.ts";
 import { editDistance, nearest } from "../common/text/nearest.ts";
-import { classOf, isDate } from "../common/realms.ts";
+import { classOf } from "../common/realms.ts";
 import { kindOf } from "./shown-values.ts";
 
 /**
@@ -237,20 +237,6 @@ function checkChoice(name: string, value: unknown, rule: "boolean" | AnyNames): 
     `${name} is ${isText ? quoted([value]) : kindOf(value)}`,
     `give ${choices ? quoted(choices, " or ") : "true or false"}, or leave it out`,
   );
-}
-
-/**
- * Whether a timestamp seems to be in seconds, not milliseconds, since 1970. That is assumed if it
- * is a date after 2001 when read as seconds, but in early 1970 when read as milliseconds.
- */
-export function looksLikeSeconds(time: unknown): boolean {
-  const number = isDate(time) ? time.getTime() : time;
-  return typeof number === "number" && number >= 1e9 && number < 1e10;
-}
-
-/** Whether a number is a date between 2001 and 2286 when read as milliseconds since 1970. */
-export function looksLikeMilliseconds(value: unknown): boolean {
-  return typeof value === "number" && looksLikeSeconds(value / 1000);
 }
 
 /** Accepts an object literal or an instance of the program's own class, but no signal or array. */

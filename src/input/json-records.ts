@@ -1,10 +1,11 @@
 import { isUtf8 } from "node:buffer";
 import { LogError } from "../common/errors.ts";
 import { MAX_RECORD_BYTES } from "../common/limits.ts";
+import { otherUnitOf } from "../common/time-units.ts";
 import { isCreateTime } from "../wire/records/create-time.ts";
 import { withStored } from "../wire/records/header-map.ts";
 import { isDeeperThan, MAX_JSON_DEPTH, type Member, membersOf, textOf } from "./json-members.ts";
-import { fieldsText, lostFields } from "./place-fields.ts";
+import { fieldsText, lostFields, wasRead } from "./place-fields.ts";
 import { hasLoneSurrogate, type RecordHeader } from "../wire/records/record-batch.ts";
 import type { RecordInput } from "../wire/records/record-lines.ts";
 import { beginsLikeGzip } from "./input-encoding.ts";
@@ -102,7 +103,16 @@ export class JsonRecords {
 
     if (others.has("timestamp")) this.#isExport = true;
     const time = fields.get("createTime");
-    return time === undefined ? record : { ...record, createTime: Number(time) };
+    if (time === undefined) return record;
+
+    const unit = otherUnitOf(Number(time));
+    if (unit !== undefined && !wasRead([...others.keys()])) {
+      throw this.#refusal(
+        `has the "createTime" ${Number(time)}, which looks like ${unit}`,
+        TIME_HINT,
+      );
+    }
+    return { ...record, createTime: Number(time) };
   }
 
   #parseObject(text: string): Parsed {

@@ -10,6 +10,11 @@ const OF_RECORD: ReadonlySet<string> = new Set([
   "attempt",
 ]);
 
+/** Whether the fields that are not stored show that Balsa has returned the record. */
+export function wasRead(others: readonly string[]): boolean {
+  return others.includes("term") && (others.includes("index") || others.includes("offset"));
+}
+
 /**
  * Returns the fields whose content an append would lose. A record, a job, an entry or a change
  * that Balsa has returned loses nothing.
@@ -17,9 +22,7 @@ const OF_RECORD: ReadonlySet<string> = new Set([
  * @param type the value of the field `type`
  */
 export function lostFields(others: readonly string[], hasKey: boolean, type: unknown): string[] {
-  if (others.includes("term") && (others.includes("index") || others.includes("offset"))) {
-    return others.filter((name) => !OF_RECORD.has(name));
-  }
+  if (wasRead(others)) return others.filter((name) => !OF_RECORD.has(name));
   if (!hasKey || !others.includes("offset")) return [...others];
   const isChange = type === "put" || type === "del";
   return others.filter((name) => name !== "offset" && !(isChange && name === "type"));

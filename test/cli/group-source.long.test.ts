@@ -71,7 +71,7 @@ describe("a group with a source", () => {
       /SOURCE +MEMBERS +LAG AGE\nbilling +1 +2 .* orders +0 +\w+s\n/,
     );
     expect(await lagSeries()).toEqual([expect.stringMatching(/log="bills".*"billing"\} 2$/)]);
-    expect(await group("seek", "billing", "--to", "5")).toContain("the log ends at offset 3");
+    expect(await group("seek", "billing", "--to", "3")).toContain("continues at offset 3");
     await group("seek", "audit", "--create", "--source", "orders", "--to", "-1");
     expect(await group("describe", "audit")).toMatch(/source +orders\nnext offset +2\nlag +1\n/);
   });

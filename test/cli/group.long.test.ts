@@ -62,12 +62,19 @@ describe("a group", () => {
     expect([gone.code, gone.stderr]).toEqual([3, expect.stringContaining('no group "billing"')]);
   });
 
-  it("causes a warning only when it is moved beyond the end of the log", async () => {
+  it("is moved up to the end of the log, but not beyond it", async () => {
     const seek = (to: string) => node.balsa(["group", "seek", "audit", "--create", "--to", to]);
-    const { code, stderr } = await seek("20");
-    expect(code).toBe(0);
-    expect(stderr).toContain("warning: the log ends at offset 4, so audit will skip the next 16");
-    for (const to of ["4", "end"]) expect((await seek(to)).stderr).not.toContain("warning");
+    const seconds = Math.floor(Date.now() / 1000);
+    for (const [to, cause] of [
+      ["5", "the next record gets offset 4"],
+      [`${seconds}`, "looks like a Unix time"],
+      [`${seconds}000000`, "looks like a Unix time"],
+      [`@${seconds}000000`, `looks like microseconds: write @${seconds}000`],
+    ] as const) {
+      expect(await seek(to)).toMatchObject({ code: 3, stderr: expect.stringContaining(cause) });
+    }
+
+    for (const to of ["4", "end"]) expect(await seek(to)).toMatchObject({ code: 0 });
   });
 });
 

@@ -1,5 +1,6 @@
 import { timeText } from "../../common/text/event-text.ts";
 import { InvalidValue, parseDurationMs, quoted } from "../../common/text/quantity.ts";
+import { otherUnitOf } from "../../common/time-units.ts";
 import { MARKED_OFFSET, readFromIn } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
 
@@ -28,6 +29,10 @@ export function timeIn(text: string, nowMs: number): number | undefined {
   const words = text.replace(/^@/, "");
   if (MARKED_OFFSET.test(text)) {
     throw new InvalidValue(`${quoted(text)} is a time before 2001: for an offset, write ${words}`);
+  }
+
+  if (/^@\d+$/.test(text) && otherUnitOf(Number(words)) === "microseconds") {
+    throw new InvalidValue(`${quoted(text)} looks like microseconds: write ${text.slice(0, -3)}`);
   }
 
   const mayBeAbsolute = /^(@|\d{4}-\d\d?-\d)/.test(text);

@@ -274,19 +274,13 @@ export const seek = defineCommand({
           dryRun,
         });
 
-        const { highWatermark: end, previousOffset } = before;
+        const { previousOffset } = before;
         const effect = effectOf(before, nextOffset);
         moves.push({ group, source, previousOffset, nextOffset, ...effect, dryRun });
         say(
           `${name} ${dryRun ? "would continue" : "continues"} at offset ${nextOffset}` +
             `${kafka ? ` of ${given}` : ""}${effectText(before, nextOffset, dryRun)}`,
         );
-        if (isOffset && nextOffset > end) {
-          say(
-            `warning: the log ends at offset ${end}, so ${name} will skip the next ` +
-              `${formatCount(nextOffset - end)} records. \`--to end\` skips none of them`,
-          );
-        }
       }
       if (writeOut === "json" || writeOut === "ndjson") await printRows(writeOut, moves, []);
 

@@ -1,6 +1,7 @@
 import type { Readable } from "node:stream";
 import type { Batch } from "../../client/producer/import.ts";
 import type { AppendInput } from "../../client/index.ts";
+import { asCopy } from "../../client/record.ts";
 import { invalid } from "../../common/errors.ts";
 import {
   MAX_BATCH_BYTES,
@@ -222,7 +223,8 @@ class Gatherer {
     if (record.headers.length > MAX_RECORD_HEADERS) throw tooManyHeaders(name);
 
     if (this.#bytes + size > BATCH_BYTES) yield* this.rest();
-    this.#batch.push({ key, value: value ?? null, headers, createTime });
+    // The reader of JSON has checked the time already.
+    this.#batch.push(asCopy({ key, value: value ?? null, headers, createTime }));
     this.#bytes += size;
     if (this.#batch.length >= this.#maxRecords) yield* this.rest();
   }

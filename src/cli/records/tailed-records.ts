@@ -1,4 +1,6 @@
 import type { Log, LogRecord, TailOptions } from "../../client/index.ts";
+import { refuseTimeAsOffset } from "../../client/reading/positions.ts";
+import { isRecentTime } from "../../common/time-units.ts";
 import { LogError } from "../../common/errors.ts";
 import type { ReadFrom, ReadUntil } from "../../wire/read-from.ts";
 import { say } from "../output/terminal.ts";
@@ -35,9 +37,16 @@ export async function* tailedRecords(
   until: ReadUntil | undefined,
   selection: Selection,
 ): AsyncGenerator<readonly LogRecord[]> {
+  const startOffset = typeof start === "object" && "offset" in start ? start.offset : undefined;
+  const untilOffset = until !== undefined && "offset" in until ? until.offset : undefined;
+  for (const offset of [startOffset, untilOffset]) {
+    if (offset === undefined || !isRecentTime(offset, Date.now())) continue;
+    const end = await presentEnd(log, undefined, selection.fromNode ? "local" : "linearizable");
+    refuseTimeAsOffset(offset, end, Date.now());
+  }
+
   let left = selection.count ?? Number.POSITIVE_INFINITY;
-  const reported =
-    typeof start === "object" && "offset" in start ? reportIfBeyond(log, start.offset) : undefined;
+  const reported = startOffset === undefined ? undefined : reportIfBeyond(log, startOffset);
 
   for await (const batch of batchesOf(log, start, until, selection)) {
     yield left < batch.length ? batch.slice(0, left) : batch;

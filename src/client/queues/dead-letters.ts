@@ -2,7 +2,7 @@ import { copyError, LogError } from "../../common/errors.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import type { HeldJob } from "./job.ts";
 import { LogProducer } from "../producer/producer.ts";
-import type { AppendInput } from "../record.ts";
+import { type AppendInput, asCopy } from "../record.ts";
 import { isTransient, Retries } from "../connection/retries.ts";
 
 const AFTER_DELETION = "create it again, and retry the parked jobs";
@@ -109,10 +109,10 @@ function letterOf({ id, lastError, record }: HeldJob, { log, queue }: Origin): A
 
   // A producer takes any list of pairs. Unlike a Map, it keeps repeated names and raw bytes.
   const pairs = headers as unknown as AppendInput["headers"];
-  return {
+  return asCopy({
     key: record.key,
     value: record.value ?? null,
     headers: pairs,
     createTime: record.createTime,
-  };
+  });
 }

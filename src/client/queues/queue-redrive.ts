@@ -28,7 +28,7 @@ import { isTransient } from "../connection/retries.ts";
 import { type Names, rejectUnknownOptions } from "../usage-warnings.ts";
 import { LogProducer } from "../producer/producer.ts";
 import { checkFrom, type From, FROM_NAMES } from "../reading/read-options.ts";
-import type { AppendInput, LogRecord } from "../record.ts";
+import { type AppendInput, asCopy, type LogRecord } from "../record.ts";
 import { startOffset } from "../reading/positions.ts";
 import { TailIterator } from "../reading/tail.ts";
 
@@ -333,7 +333,7 @@ function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint
   const own = stored.findLastIndex(({ name }) => name === "balsa-log");
   const kept = stored.slice(0, own).filter(({ name }) => name !== RUN_AT_HEADER);
   const pairs = kept.map((header) => [header.name, header.value]);
-  return { key, value, headers: pairs as unknown as AppendInput["headers"], createTime };
+  return asCopy({ key, value, headers: pairs as unknown as AppendInput["headers"], createTime });
 }
 
 /** Says what a redrive does to the compacted log `source`. */

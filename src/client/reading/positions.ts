@@ -1,7 +1,9 @@
 // This file turns a position, such as "end", a time or the last records, into an offset.
-import { invalid } from "../../common/errors.ts";
+import { invalid, type LogError } from "../../common/errors.ts";
+import { errorAbout } from "../../common/log-hints.ts";
 import { timeText } from "../../common/text/event-text.ts";
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
+import { isRecentTime } from "../../common/time-units.ts";
 import type { OffsetsRequest, OffsetsResponse } from "../../wire/messages/log-messages.ts";
 import { startOfLast } from "../../wire/read-from.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
@@ -20,9 +22,10 @@ const MAX_AHEAD_MS = 60_000;
  * Converts `from` to the offset at which a new consumer group or queue begins. If the conversion
  * needs the log's offsets, they are fetched with a linearizable read.
  * @param keys the records that `{ last }` counts
- * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet
+ * @throws LogError INVALID_ARGUMENT for a time in the future, which has no offset yet, and for an
+ *   offset beyond the end, from which the reader would skip records that are still to come
  */
-export function startOffset(
+export async function startOffset(
   context: ClientContext,
   from: From,
   options?: CallOptions,
@@ -45,7 +48,29 @@ export function startOffset(
         'give an earlier time, or "end"',
     );
   };
+
+  if (typeof from === "object" && "offset" in from && from.offset > 0) {
+    const { highWatermark } = await ask({});
+    refuseTimeAsOffset(from.offset, highWatermark, context.clock.wallMs());
+    if (from.offset > highWatermark) {
+      const hint = 'the next records would be skipped; "end" skips only those that exist';
+      throw errorAbout(context.binding.nameInHints, beyondEnd(from.offset, highWatermark, hint));
+    }
+  }
   return offsetOf(from, ask, keys);
+}
+
+/** @throws LogError INVALID_ARGUMENT if an offset far beyond the log's end is a Unix time */
+export function refuseTimeAsOffset(offset: number, end: number, nowMs: number): void {
+  if (offset <= 2 * end || !isRecentTime(offset, nowMs)) return;
+  const hint =
+    `it looks like a Unix time: in a command, put @ before its seconds or milliseconds; ` +
+    "in a program, give { timestamp } in milliseconds";
+  throw beyondEnd(offset, end, hint);
+}
+
+function beyondEnd(offset: number, end: number, hint: string): LogError {
+  return invalid(`offset ${offset} is beyond the end: the next record gets offset ${end}`, hint);
 }
 
 /** Whether the log has a record whose timestamp is at or after the requested time. */

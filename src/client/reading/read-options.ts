@@ -1,15 +1,11 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { MAX_BATCH_BYTES } from "../../common/limits.ts";
 import { isBytes, isDate } from "../../common/realms.ts";
+import { otherUnitOf } from "../../common/time-units.ts";
 import { checkCodec } from "../producer/append-arguments.ts";
 import { kindOf, shownOption } from "../shown-values.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientContext } from "../connection/calls.ts";
-import {
-  looksLikeMilliseconds,
-  looksLikeSeconds,
-  type Names,
-  onlyOneOf,
-} from "../usage-warnings.ts";
+import { type Names, onlyOneOf } from "../usage-warnings.ts";
 import type { Codec, LogRecord } from "../record.ts";
 
 /**
@@ -146,7 +142,8 @@ export function checkBatchesOptions({ mistakes }: ClientContext, options: Batche
 export function withPlainPositions<V>(options: TailOptions<V>): PlainTailOptions<V> {
   const { from, to } = options;
   for (const [name, place] of Object.entries({ from, to })) {
-    if (!looksLikeMilliseconds(place)) continue;
+    // No log has so many records that its offsets look like milliseconds since 1970.
+    if (typeof place !== "number" || otherUnitOf(place / 1000) !== "seconds") continue;
     throw invalid(
       `${name} is a number that looks like a time`,
       `write ${name}: { timestamp } for a time, or ${name}: { offset } for an offset`,
@@ -302,11 +299,12 @@ function count(name: string, value: number): void {
 }
 
 function checkTime(name: string, time: number | Date): void {
-  if (looksLikeSeconds(time)) {
-    throw invalid(`${name} is ${Number(time)}, which looks like seconds`, TIME_HINT);
-  }
   // Null and "" would be read as times in 1970.
   const isTime = typeof time === "number" || isDate(time);
+  const unit = isTime ? otherUnitOf(Number(time)) : undefined;
+  if (unit !== undefined) {
+    throw invalid(`${name} is ${Number(time)}, which looks like ${unit}`, TIME_HINT);
+  }
   if (isTime && Number.isSafeInteger(Number(time)) && Number(time) >= 0) return;
   throw invalid(`${name} is ${shownOption(time)}`, TIME_HINT);
 }

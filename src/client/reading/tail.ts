@@ -16,7 +16,7 @@ import { firstPage } from "./first-page.ts";
 import { interruptible } from "./interruptible.ts";
 import { inOwnContext } from "../own-context.ts";
 import { messageBatches } from "./message-batches.ts";
-import { findLast, hasRecordAt, offsetOf } from "./positions.ts";
+import { findLast, hasRecordAt, offsetOf, refuseTimeAsOffset } from "./positions.ts";
 import {
   callCluster,
   type CallOptions,
@@ -514,6 +514,14 @@ export class TailIterator<V> implements Tail<V> {
     const { onSkipped, onTrimmed, to } = this.#options;
     if (to === "end") this.#end ??= highWatermark;
     const start = this.#position ?? 0;
+
+    // A node that answers alone may be far behind.
+    if (this.#options.consistency !== "local") {
+      const nowMs = this.#context.clock.wallMs();
+      refuseTimeAsOffset(start, highWatermark, nowMs);
+      if (typeof to === "number") refuseTimeAsOffset(to, highWatermark, nowMs);
+    }
+
     if (keyIndexed !== true || !this.#isHistory || start === 0) return;
     if (onTrimmed !== "skip-to-start") throw lostBeginning(start, SKIP_TO_START);
     this.#skipped = Math.min(start, this.#end ?? start);

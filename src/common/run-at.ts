@@ -1,5 +1,3 @@
-import { LogError } from "./errors.ts";
-import { elapsedText } from "./text/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "./limits.ts";
 
 /**
@@ -35,16 +33,4 @@ export function runAtOf(
     return `${what} seems to count seconds; it must count milliseconds since 1970`;
   }
   return timeMs;
-}
-
-/** Returns the error for a delayed job that would outlast `retention.ms`. */
-export function beyondRetention(delayMs: number, keptMs: number): LogError {
-  const message =
-    `the job is due in ${elapsedText(Math.ceil(delayMs / 1000) * 1000)}, ` +
-    `but retention.ms is ${elapsedText(keptMs)}`;
-  return new LogError("INVALID_ARGUMENT", message, {
-    hint:
-      "`balsa config set retention.keep.unprocessed=true` keeps a job, and all later records, " +
-      "until it is finished; so give long delays a log of their own",
-  });
 }

@@ -195,12 +195,10 @@ function checkJobs(offsets: readonly number[], selects: boolean, hint: string): 
   }
 }
 
-/**
- * Handles `DelayLimit`, which asks how long a job can be delayed before retention may delete its
- * record. Followers answer too.
- */
+/** Handles `DelayLimit`, which asks for the time from which a delay counts. Followers answer too. */
 export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
-  const { queues } = log.replica();
-  const keptMs = await queues.delayLimitMs();
-  return { keptMs, nowMs: queues.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
+  const { queues, reader } = log.replica();
+  // A node that is cut off from the leader may not know the log's time.
+  await reader.offsets("linearizable");
+  return { nowMs: queues.logTimeMs(), wallMs: Math.max(0, Math.round(clock.wallMs())) };
 }

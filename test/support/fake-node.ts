@@ -167,8 +167,6 @@ export class FakeNode implements NodeApi, LogApi {
       queues: {
         surveySources: async () => {},
         logTimeMs: () => undefined,
-        // A fake node keeps jobs for a day.
-        delayLimitMs: async () => 86_400_000,
       } as unknown as ReplicaApi["queues"],
       reader: this,
       compactedKeys: this.compactedKeys,

@@ -2,10 +2,9 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { elapsedText } from "../../common/text/event-text.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
-import { errorAbout } from "../../common/log-hints.ts";
 import type { Clock } from "../../common/ports.ts";
 import { classOf } from "../../common/realms.ts";
-import { beyondRetention, runAtOf } from "../../common/run-at.ts";
+import { runAtOf } from "../../common/run-at.ts";
 import {
   decodeRecordBatch,
   encodeRecordBatch,
@@ -84,7 +83,7 @@ function checkedTime(runAt: unknown, clock: Clock): number {
   return timeMs;
 }
 
-/** How long the client caches the log's retention and the cluster's time after fetching them. */
+/** How long the client caches the cluster's time after fetching it. */
 const CACHE_MS = 10_000;
 /**
  * If the client's clock is behind the cluster's, a job's start time is moved later to make up for
@@ -95,20 +94,19 @@ const TOLERATED_SKEW_MS = 1000;
 const REPORTED_SKEW_MS = 10_000;
 
 /**
- * Checks the delays of jobs against the log's retention, and corrects the delays for clock skew.
- * One request fetches both the retention and the cluster's time. Concurrent appends share that
- * request, and its answer is cached.
+ * Corrects the delays of jobs for clock skew. Concurrent appends share the request that fetches
+ * the cluster's time, and its answer is cached.
  */
 export class DelayLimit {
   readonly #context: ClientContext;
   readonly #closing: AbortSignal | undefined;
-  #known: { readonly keptMs: number; readonly untilMs: number } | undefined;
+  #knownUntilMs = Number.NEGATIVE_INFINITY;
   /**
    * The cluster's wall-clock time minus the client's monotonic time. Adding the monotonic time to
    * it gives the cluster's current time, less the network delay of the leader's answer.
    */
   #originMs: number | undefined;
-  #asking: Promise<number> | undefined;
+  #asking: Promise<void> | undefined;
 
   /** @param closing cancels a request that is in flight */
   constructor(context: ClientContext, closing?: AbortSignal) {
@@ -116,42 +114,29 @@ export class DelayLimit {
     this.#closing = closing;
   }
 
-  /**
-   * Whether the cached retention settings show that the log will keep a job until `runAtMs`. If so,
-   * the caller can skip {@link check}. Also returns true for a job without a delay.
-   */
+  /** Whether a job for the time `runAtMs` can be sent without {@link check}. */
   allows(runAtMs: number): boolean {
     const { clock } = this.#context;
-    const delayMs = runAtMs - clock.wallMs();
-    const known = this.#known;
-    // A delay below 1 ms counts as none and needs no check, because rounding up can turn
-    // `delayMs: 0` into a fraction of a millisecond.
-    if (delayMs < 1) return true;
-    return known !== undefined && clock.nowMs() < known.untilMs && delayMs < known.keptMs;
+    // A delay below 1 ms counts as none, because rounding up can turn `delayMs: 0` into a fraction
+    // of a millisecond.
+    return runAtMs - clock.wallMs() < 1 || clock.nowMs() < this.#knownUntilMs;
   }
 
   /**
-   * Checks that retention would not delete a job before it starts at `runAtMs`. The retention time
-   * is always fetched again, because the user may just have changed it.
+   * Fetches the cluster's time.
    * @param isWaiting returns whether the caller still waits; a failed request is retried only then
-   * @throws LogError INVALID_ARGUMENT if the job would be deleted before its time
    */
-  async check(runAtMs: number, isWaiting: () => boolean): Promise<void> {
-    const { binding, clock, closing, policy } = this.#context;
-    const delayMs = runAtMs - clock.wallMs();
-
-    let keptMs: number | undefined;
-    while (keptMs === undefined) {
+  async check(_runAtMs: number, isWaiting: () => boolean): Promise<void> {
+    const { closing, policy } = this.#context;
+    for (;;) {
       try {
         this.#asking ??= this.#ask().finally(() => (this.#asking = undefined));
-        keptMs = await this.#asking;
+        return await this.#asking;
       } catch (thrown) {
         const mayRetry = policy.enabled && !closing.aborted && isTransient(LogError.from(thrown));
         if (!mayRetry || !isWaiting()) throw thrown;
       }
     }
-
-    if (delayMs >= keptMs) throw errorAbout(binding.nameInHints, beyondRetention(delayMs, keptMs));
   }
 
   /**
@@ -162,7 +147,7 @@ export class DelayLimit {
    */
   corrected(batch: Uint8Array, runAtMs: number): Uint8Array {
     const { clock } = this.#context;
-    if (this.#originMs === undefined || clock.nowMs() >= (this.#known?.untilMs ?? 0)) return batch;
+    if (this.#originMs === undefined || clock.nowMs() >= this.#knownUntilMs) return batch;
     const behindMs = Math.ceil(this.#originMs + clock.nowMs() - clock.wallMs());
     if (behindMs < TOLERATED_SKEW_MS) return batch;
     const records = decodeRecordBatch(batch);
@@ -192,14 +177,13 @@ export class DelayLimit {
     mistakes?.report("the clock of this machine", behindMs > 0 ? "behind" : "ahead", text);
   }
 
-  async #ask(): Promise<number> {
+  async #ask(): Promise<void> {
     const options = { signal: this.#closing };
     const askedMs = this.#context.clock.nowMs();
     const answer = await callCluster(this.#context, "read", "DelayLimit", {}, options);
-    const { keptMs = Number.POSITIVE_INFINITY, nowMs, wallMs } = answer;
+    const { nowMs, wallMs } = answer;
     this.#originMs = undefined;
     if (nowMs !== undefined) this.#compareClocks(nowMs, wallMs ?? nowMs, askedMs);
-    this.#known = { keptMs, untilMs: this.#context.clock.nowMs() + CACHE_MS };
-    return keptMs;
+    this.#knownUntilMs = this.#context.clock.nowMs() + CACHE_MS;
   }
 }

@@ -2,7 +2,7 @@ import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES, MAX_RECORD_HEADERS } from "../../common/limits.ts";
-import { beyondRetention, RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
+import { RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
 import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
 import { checksumOf, OTHER_RECORDS, otherInput } from "../../input/same-input.ts";
 import { JsonObjects } from "../../input/json-objects.ts";
@@ -207,7 +207,6 @@ export class Upload {
    * @param hasFullBatch called before a full batch is sent; it may throw to refuse the request
    */
   async append(body: AsyncIterable<Buffer>, hasFullBatch: () => void): Promise<void> {
-    if (this.#runAtMs !== undefined) await this.#checkDelay(this.#runAtMs);
     const isText = this.#json !== undefined || this.#splitter instanceof TextLines;
     for await (const chunk of isText ? asUtf8(body) : body) {
       for (const line of this.#splitter.split(chunk)) {
@@ -218,14 +217,6 @@ export class Upload {
       }
     }
     await this.#end();
-  }
-
-  async #checkDelay(runAtMs: number): Promise<void> {
-    const { clock, log } = this.#handlers.context;
-    const delayMs = runAtMs - clock.wallMs();
-    if (delayMs <= 0) return;
-    const keptMs = await log.replica().queues.delayLimitMs();
-    if (keptMs !== undefined && delayMs >= keptMs) throw beyondRetention(delayMs, keptMs);
   }
 
   async #end(): Promise<void> {

@@ -130,7 +130,7 @@ const WRONG_TIME_SHARE = 0.15;
 
 /**
  * Appends jobs with a start time in the future. It writes the record header with that time
- * directly, because the producer's option for it refuses a delay longer than the log's retention.
+ * directly, because the producer's option for it refuses a time that is not valid.
  */
 export class DelayedJobWriter extends QueueProgram {
   #batches = 0;

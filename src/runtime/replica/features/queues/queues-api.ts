@@ -29,11 +29,6 @@ export interface QueuesApi {
    */
   surveySources(sourceOf: SourceOf): Promise<void>;
   /**
-   * Resolves with how long a delayed job can wait before retention may delete it, or with undefined
-   * if there is no such limit.
-   */
-  delayLimitMs(): Promise<number | undefined>;
-  /**
    * Returns the current time on the clock with which the leader timestamps records, if this node
    * knows it. Delayed jobs become due by that clock.
    */

@@ -13,7 +13,6 @@ import { ownEntry } from "../../appends/proposed-entries.ts";
 import type { StoredConsumers } from "../holds/stored-consumers.ts";
 import type { LogOffsets } from "../../reads/read-api.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
-import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import { JobDispatcher, type JobDispatcherPorts } from "./job-dispatcher.ts";
 import { type JobSummary, JobSummaries } from "./job-summary.ts";
@@ -110,12 +109,6 @@ export class Queues implements QueuesApi {
 
   async surveySources(sourceOf: SourceOf): Promise<void> {
     if (this.#leads) await this.#sources.refresh(sourceOf);
-  }
-
-  async delayLimitMs(): Promise<number | undefined> {
-    await this.#gate.pass();
-    const { retentionKeepUnprocessed, retentionMs } = settingsInForce(this.#context);
-    return retentionKeepUnprocessed ? undefined : retentionMs;
   }
 
   logTimeMs(): number | undefined {

@@ -36,6 +36,7 @@
  * - 14: files that are compressed with lz4.
  * - 14: `control: consumerLogs` lists the logs with queues, without `retention.keep.unprocessed`.
  * - 15: `control: open` with `filter`: the keys that a group reads.
+ * - 15: `control: snapshot` with `keepsTombstonesFrom`, and groups with `tombstonesGoneTo`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -62,4 +63,5 @@ export const SINCE_VERSION = {
   queueLogs: 14,
   lz4: 14,
   groupFilters: 15,
+  keptTombstones: 15,
 } as const;

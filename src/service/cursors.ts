@@ -231,8 +231,14 @@ class GroupStream {
 
   #activated(opened: CursorOpened, source: SourceId | undefined): void {
     this.#opened = opened;
-    const { epoch, id, next, term } = opened;
-    const active = { producerId: id, producerEpoch: epoch, nextOffset: next, term };
+    const { epoch, id, next, term, tombstonesGoneTo } = opened;
+    const active = {
+      producerId: id,
+      producerEpoch: epoch,
+      nextOffset: next,
+      term,
+      tombstonesGoneTo,
+    };
     this.#call.write({ active, warning: retentionWarning(this.#context.node, source, this.#call) });
   }
 

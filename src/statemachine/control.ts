@@ -50,9 +50,15 @@ export type LogControl =
   /**
    * The cleanup policy may delete or compact sealed segments up to `index`, which is the last entry
    * of a segment. If `purgeTo` is set, the entry also orders a purge (a full compaction), and
-   * `purgeTo` is the offset after the records up to `index`.
+   * `purgeTo` is the offset after the records up to `index`. A group may still need the tombstones
+   * from `keepsTombstonesFrom` on.
    */
-  | { readonly control: "snapshot"; readonly index: LogIndex; readonly purgeTo?: Offset }
+  | {
+      readonly control: "snapshot";
+      readonly index: LogIndex;
+      readonly purgeTo?: Offset;
+      readonly keepsTombstonesFrom?: Offset;
+    }
   /** Starts a new time period and a new segment. Later entries may have earlier timestamps. */
   | { readonly control: "time" }
   /** The records after this entry are encrypted with the key that has this id. */
@@ -60,6 +66,8 @@ export type LogControl =
   | Reencryption
   /** From here on the log may contain what cluster version `version` allows. */
   | { readonly control: "version"; readonly version: number };
+
+export type SnapshotControl = Extract<LogControl, { control: "snapshot" }>;
 
 /** The controls that concern the remote store. */
 export type RemoteControl =
@@ -239,10 +247,12 @@ function logControlOf(fields: JsonFields): LogControl | undefined {
     return { control, logStartOffset: fields["logStartOffset"] as Offset };
   }
   if (control === "snapshot" && isPosition(fields["index"])) {
+    const { keepsTombstonesFrom: keptFrom } = fields;
     return {
       control,
       index: fields["index"] as LogIndex,
       ...(isPosition(fields["purgeTo"]) && { purgeTo: fields["purgeTo"] as Offset }),
+      ...(isPosition(keptFrom) && { keepsTombstonesFrom: keptFrom as Offset }),
     };
   }
   if (control === "version" && isPosition(fields["version"])) {

@@ -67,6 +67,11 @@ export interface OpenedCursor {
   readonly metadata?: StoredText | undefined;
   /** Identifies the keys that a group reads. It is missing until a member has stated them. */
   readonly filter?: StoredText | undefined;
+  /**
+   * Compaction had dropped the tombstones below this offset when the group began, or was last set
+   * to a position. The group has missed a deletion only if a later one goes. Omitted if it is 0.
+   */
+  readonly tombstonesGoneTo?: number | undefined;
 }
 
 /** A named producer or a consumer group: a name with an epoch and a position. */
@@ -101,6 +106,8 @@ export type CursorControl =
       readonly epoch: number;
       readonly next: number;
       readonly metadata?: StoredText | undefined;
+      /** Only a seek has this field. */
+      readonly tombstonesGoneTo?: number | undefined;
     }
   /** The named producer or group with this id is deleted. */
   | { readonly control: "forget"; readonly id: number }
@@ -260,7 +267,8 @@ export class CursorTable {
       if (name?.epoch === change.epoch) {
         const { metadata: _replaced, ...kept } = name;
         const { metadata, next } = change;
-        this.#put({ ...kept, ...(metadata && { metadata }), next, usedMs: timestamp });
+        const changed = { ...(metadata && { metadata }), ...tombstonesField(change), next };
+        this.#put({ ...kept, ...changed, usedMs: timestamp });
       }
     }
   }
@@ -401,7 +409,7 @@ export function nameControlOf(fields: Record<string, unknown>): CursorControl | 
   if ((control === "forget" || control === "stop") && isCount(id)) return { control, id };
   const metadata = textIn(fields, "metadata");
   if (control === "position" && isCount(id) && isCount(epoch) && isCount(next)) {
-    return metadata && { control, id, epoch, next, ...metadata };
+    return metadata && { control, id, epoch, next, ...metadata, ...tombstonesField(fields) };
   }
   if (control !== "open") return generationControlOf(fields);
   const opened = openedOf(fields["opened"]);
@@ -413,7 +421,17 @@ export function nameControlOf(fields: Record<string, unknown>): CursorControl | 
 function openedFields(opened: OpenedCursor): OpenedCursor {
   const { encrypted, epoch, filter, hash, holder, id, kind, metadata, name, next, source } = opened;
   const rest = { ...(metadata && { metadata }), name, next, ...sourceField(source) };
-  return { encrypted, epoch, ...(filter && { filter }), hash, holder, id, kind, ...rest };
+  return {
+    encrypted,
+    epoch,
+    ...(filter && { filter }),
+    hash,
+    holder,
+    id,
+    kind,
+    ...rest,
+    ...tombstonesField(opened),
+  };
 }
 
 /** Reads an optional stored text. Returns undefined if it is present but invalid. */
@@ -424,6 +442,15 @@ function textIn<Name extends "filter" | "metadata">(
   if (fields[name] === undefined) return {};
   const text = storedTextOf(fields[name]);
   return text && ({ [name]: text } as Record<Name, StoredText>);
+}
+
+/** Returns the field `tombstonesGoneTo`, unless it is 0. */
+export function tombstonesField({
+  tombstonesGoneTo,
+}: {
+  readonly tombstonesGoneTo?: unknown;
+}): Pick<OpenedCursor, "tombstonesGoneTo"> {
+  return isCount(tombstonesGoneTo) && tombstonesGoneTo > 0 ? { tombstonesGoneTo } : {};
 }
 
 function sourceField(source: SourceId | undefined): Pick<OpenedCursor, "source"> {
@@ -444,7 +471,8 @@ function openedOf(value: unknown): OpenedCursor | undefined {
   const opened = { kind: kind as CursorKind, id, epoch, hash, name, encrypted, holder, next };
   const metadata = textIn(fields, "metadata");
   const filter = textIn(fields, "filter");
-  return metadata && filter && { ...opened, ...metadata, ...filter, ...sourceField(source) };
+  const rest = { ...sourceField(source), ...tombstonesField(fields) };
+  return metadata && filter && { ...opened, ...metadata, ...filter, ...rest };
 }
 
 /**

@@ -20,6 +20,7 @@ import {
   type Control,
   decodeControl,
   type LogControl,
+  type SnapshotControl,
 } from "./control.ts";
 import {
   applyHold,
@@ -294,7 +295,7 @@ export class LogState {
       case "trim":
         return this.#trim(Math.min(control.logStartOffset, baseOffset));
       case "snapshot":
-        return this.#markSnapshot(control.index, control.purgeTo, header);
+        return this.#markSnapshot(control, header);
       case "time":
         this.#periods = [...this.#periods, { index, timestamp }].slice(-MAX_PERIODS);
         return;
@@ -321,15 +322,19 @@ export class LogState {
     this.#remote = this.#remote && trimmed(this.#remote, this.#logStartOffset);
   }
 
-  #markSnapshot(upTo: LogIndex, purgeTo: Offset | undefined, header: FrameHeader): void {
+  #markSnapshot(control: SnapshotControl, header: FrameHeader): void {
+    const { index: upTo, keepsTombstonesFrom, purgeTo } = control;
     if (upTo <= this.#snapshotMark.index) return;
     const { baseOffset, timestamp } = header;
     const index = LogIndex(Math.min(upTo, header.index - 1));
-    this.#snapshotMark = { index, timestamp, period: this.period };
+    this.#snapshotMark = { index, timestamp, period: this.period, keepsTombstonesFrom };
     if (purgeTo === undefined) return;
+
     const nextOffset = Offset(Math.min(purgeTo, baseOffset));
     this.#purge = nextPurge(this.#purge, { index, nextOffset, timestamp }, this.period);
-    this.#isPurgeOutdated = false;
+    // Without a deadline, this purge keeps tombstones that the next one may be free to drop.
+    const isBehind = (keepsTombstonesFrom ?? nextOffset) < nextOffset;
+    this.#isPurgeOutdated = isBehind && this.#settings?.maxCompactionLagMs === undefined;
   }
 
   #useKey(key: KeyInForce): void {
@@ -365,6 +370,8 @@ export interface SnapshotMark {
   readonly timestamp: number;
   /** The time period of the entry. Undefined for the first period. */
   readonly period?: TimePeriod | undefined;
+  /** The position of the slowest group. Only a deadline drops tombstones from here on. */
+  readonly keepsTombstonesFrom?: Offset | undefined;
 }
 
 /** The key that encrypts the records from offset `from` on, until the next key begins. */
@@ -450,6 +457,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
     ...(settings !== undefined && { settings: settingsFields(settings) }),
     snapshot: {
       index: snapshot.index,
+      keepsTombstonesFrom: snapshot.keepsTombstonesFrom,
       ...(snapshot.period !== undefined && { period: periodFields(snapshot.period) }),
       timestamp: snapshot.timestamp,
     },
@@ -481,12 +489,13 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
   const fields = clusterVersion === FIRST_CLUSTER_VERSION ? outer : fieldsOf(outer["state"]);
   const { configuration, logStartOffset, settings, snapshot, voters } = fields;
   const { keys = [], periods = [], remoteSha256 } = fields;
-  const { index, timestamp, period: snapshotPeriod } = fieldsOf(snapshot);
+  const { index, keepsTombstonesFrom, timestamp, period: snapshotPeriod } = fieldsOf(snapshot);
   const read = settings === undefined ? undefined : settingsOf(fieldsOf(settings));
 
   if (!isCount(logStartOffset) || !isCount(index) || !isCount(timestamp)) throw unreadable();
   if (typeof read === "string" || !Array.isArray(voters)) throw unreadable();
   if (!Array.isArray(periods) || !Array.isArray(keys)) throw unreadable();
+  if (!isCount(keepsTombstonesFrom ?? 0)) throw unreadable();
 
   return {
     clusterVersion,
@@ -496,6 +505,7 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
       index: index as LogIndex,
       timestamp,
       ...(snapshotPeriod !== undefined && { period: periodOf(snapshotPeriod) }),
+      ...(isCount(keepsTombstonesFrom) && { keepsTombstonesFrom: keepsTombstonesFrom as Offset }),
     },
     ...(periods.length > 0 && { periods: periods.map(periodOf) }),
     ...(configuration !== undefined && { configuration: configurationOf(configuration) }),

@@ -119,7 +119,8 @@ export const PROBLEM_KINDS = {
   retentionHeld: {
     severity: "warning",
     fix:
-      "let a queue or a group process these records, or delete the one that nobody needs: " +
+      "let a queue or a group process these records, retry or drop a parked job, " +
+      "or delete the queue or group that nobody needs: " +
       "the log grows meanwhile (`balsa segments retention` says who holds each segment)",
   },
   settingsBlocked: {

@@ -167,7 +167,7 @@ export const unprocessedKept = defineCheck({
   id: "K46 unprocessed records",
   sentence:
     "With retention.keep.unprocessed, only an operator deletes a record that a queue or a " +
-    "group has not processed. Without it, retention.ms deletes no job that has yet to run.",
+    "group has not processed. Without it, retention.ms deletes no job that is not closed.",
   skips: ({ retention: watched }) =>
     watched === undefined ? ["the run did not record what was trimmed"] : [],
   check({ programs, retention: watched }, found) {

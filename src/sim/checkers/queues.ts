@@ -286,6 +286,9 @@ export const noLostJob = defineQueueCheck(
   },
 );
 
+/** A leader may have decided on a snapshot this long before it is committed. */
+const DECISION_MS = 10_000;
+
 /** The cause that a way of closing a job needs. */
 interface Cause {
   /** Returns true if the cause existed at the time when the job was closed. */
@@ -338,15 +341,23 @@ const CAUSES: Readonly<Record<CloseReason, Cause>> = {
     },
   },
   compacted: {
-    lacking: "compacted, and compaction cannot have removed its record",
-    is({ queue: { source, sourceId }, record }, { offset }, closedMs) {
+    lacking: "compacted, and no compaction was allowed to remove its record",
+    is({ queue: { settings, source, sourceId }, record }, { offset }, closedMs) {
+      const createdMs = settings[0]?.entry.timeMs ?? 0;
       const name = source[offset]?.name ?? "";
       const key = keyOf(name);
       const entries = record.logs.get(sourceId)?.filter(({ timeMs }) => timeMs <= closedMs) ?? [];
       const isNewer = (one: SeenRecord) => one.offset > offset && keyOf(one.name) === key;
       const isReplaced = entries.some(({ records }) => records.some(isNewer));
-      const hasSnapshot = entries.some(({ control }) => control?.control === "snapshot");
-      return key !== undefined && hasSnapshot && (isReplaced || name.endsWith("!"));
+      const mayRemove = ({ control, timeMs }: CommittedEntry): boolean => {
+        if (control?.control !== "snapshot") return false;
+        if (control.purgeTo !== undefined) return control.purgeTo > offset;
+        // An ordinary compaction waits for the jobs of all queues that its leader knew.
+        const covered = entries.filter(({ index }) => index <= control.index);
+        const covers = covered.some(({ records }) => records.some((one) => one.offset === offset));
+        return covers && timeMs < createdMs + DECISION_MS;
+      };
+      return key !== undefined && entries.some(mayRemove) && (isReplaced || name.endsWith("!"));
     },
   },
 };

@@ -18,9 +18,6 @@ interface Queue {
   readonly hash: string;
   /** The offsets of the jobs that are not closed. */
   readonly open: Set<number>;
-  /** The jobs that have ever been parked, and so may have expired. */
-  readonly parked: Set<number>;
-  readonly byKey: boolean;
   readonly createdMs: number;
   next: number;
 }
@@ -71,15 +68,15 @@ export class LogModel {
   }
 
   /**
-   * Returns the offsets of `source`, from `start` on, of the jobs for which `retention.ms` waits.
+   * Returns the offsets of `source`, from `start` on, of the jobs that are not closed.
    * Only the queues count that were created by `createdByMs`.
    */
-  offsetsToRun(source: LogId, start: number, createdByMs: number): readonly number[] {
+  jobOffsets(source: LogId, start: number, createdByMs: number): readonly number[] {
     return [...this.#queues.values()]
       .filter((queue) => queue.source === source && queue.createdMs <= createdByMs)
-      .flatMap(({ byKey, next, open, parked }) => [
+      .flatMap(({ next, open }) => [
         Math.max(start, next),
-        ...[...open].filter((offset) => offset >= start && (byKey || !parked.has(offset))),
+        ...[...open].filter((offset) => offset >= start),
       ]);
   }
 
@@ -122,23 +119,18 @@ export class LogModel {
     if (control.control === "deleteQueue") this.#queues.delete(control.id);
     else if (control.control === "deal") applyDeal(this.#queues.get(control.id), control);
     else if (control.control === "createQueue") {
-      const { byKey, hash, source = this.#id } = control.queue;
+      const { hash, source = this.#id } = control.queue;
       if ([...this.#queues.values()].some((queue) => queue.hash === hash)) return;
-      const jobs = { open: new Set<number>(), parked: new Set<number>(), next: control.next };
-      this.#queues.set(++this.#lastQueueId, { source, hash, byKey, createdMs, ...jobs });
+      const jobs = { open: new Set<number>(), next: control.next };
+      this.#queues.set(++this.#lastQueueId, { source, hash, createdMs, ...jobs });
     }
   }
 }
 
 function applyDeal(queue: Queue | undefined, deal: Deal): void {
   if (queue === undefined) return;
-  const { close, lostTo = 0, next, open, release, runAt } = deal;
-  for (const { offset, step } of release) if (step === "park") queue.parked.add(offset);
+  const { close, lostTo = 0, next, open } = deal;
   for (const offset of Object.values(close).flat()) queue.open.delete(offset);
-  for (const [at, offset] of open.entries()) {
-    queue.open.add(offset);
-    // A text in place of the job's time says why the job begins as a parked one.
-    if (typeof runAt?.[at] === "string") queue.parked.add(offset);
-  }
+  for (const offset of open) queue.open.add(offset);
   queue.next = Math.max(queue.next, next, lostTo);
 }

@@ -216,7 +216,7 @@ export class RetentionObserver implements Watcher {
   #oldestJob(trimmedMs: number): number | undefined {
     const start = this.#model.logStartOffset;
     const byMs = trimmedMs - SETTINGS_COUNT_MS;
-    return least(this.#models().flatMap((one) => one.offsetsToRun(DEFAULT_LOG.id, start, byMs)));
+    return least(this.#models().flatMap((one) => one.jobOffsets(DEFAULT_LOG.id, start, byMs)));
   }
 
   #models(): readonly LogModel[] {

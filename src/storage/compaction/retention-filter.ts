@@ -35,7 +35,8 @@ export class RetentionFilter {
 
     const end = covers.at(-1)?.nextOffset ?? 0;
     const keptFrom = order.rules.keepsLastRecord === true ? end - 1 : Number.POSITIVE_INFINITY;
-    this.#expiredBelow = Math.min(keptFrom, expiredBelow(order, covers, oldest));
+    const neededFrom = order.keepsTombstonesFrom ?? Number.POSITIVE_INFINITY;
+    this.#expiredBelow = Math.min(keptFrom, neededFrom, expiredBelow(order, covers, oldest));
   }
 
   get firstSuperseded(): number {

@@ -56,6 +56,8 @@ export interface CompactionRequest {
    * this node keep them longer.
    */
   readonly cover?: CompactionPoint | undefined;
+  /** The tombstones from this offset on are kept, whatever their age. */
+  readonly keepsTombstonesFrom?: Offset | undefined;
   /** The id of the key that encrypts the new files. If omitted, they are not encrypted. */
   readonly keyId?: string | undefined;
   /** The id of the log, from which its cipher is derived. If omitted, it is the default log. */

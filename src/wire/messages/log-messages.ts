@@ -181,11 +181,6 @@ export type DelayLimitRequest = object;
 
 export interface DelayLimitResponse {
   /**
-   * Retention may delete a job that has waited this long. Unset if retention does not delete jobs
-   * because of their age.
-   */
-  readonly keptMs?: number | undefined;
-  /**
    * The current time on the clock that stamps the log's records, in milliseconds since 1970. Queues
    * compare a job's balsa-run-at header with this clock. Unset if the node does not know the time.
    */
@@ -312,6 +307,11 @@ export interface GroupOpened {
   readonly producerEpoch: number;
   readonly nextOffset: number;
   readonly term: number;
+  /**
+   * The group may miss a deletion if a tail's deletions_dropped_to is above both this offset and
+   * the tail's position. Unset below cluster version 15.
+   */
+  readonly tombstonesGoneTo?: number | undefined;
 }
 
 export interface NamesRequest {

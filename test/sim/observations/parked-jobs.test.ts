@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { LogModel } from "../../../src/sim/observations/log-model.ts";
 
 describe("the model of a log", () => {
-  it("lets retention.ms wait for no job that is parked because its time cannot be read", () => {
+  it("lets retention.ms wait for a job that is parked because its time cannot be read", () => {
     const model = new LogModel("");
     const deal = { control: "deal", id: 1, close: {}, give: [], release: [] };
     const controls = [
@@ -12,6 +12,6 @@ describe("the model of a log", () => {
 
     for (const control of controls) model.apply({ control, timeMs: 0 } as never);
 
-    expect(model.offsetsToRun("", 0, 0).toSorted((one, other) => one - other)).toEqual([1, 2]);
+    expect(model.jobOffsets("", 0, 0).toSorted((one, other) => one - other)).toEqual([0, 1, 2]);
   });
 });

@@ -121,7 +121,7 @@ export class MaintenanceCommands implements MaintenanceApi {
 
     // If compaction were switched on later, it would reach this entry, beyond the saved state.
     if (await this.#stoppedState.find().catch(this.#context.unexpected)) return index;
-    await this.#proposals.appendMaintenance([{ control: "snapshot", index }]);
+    await this.#proposals.appendMaintenance([this.#retention.snapshotEntry(index)]);
     return state.snapshotMark.index;
   }
 

@@ -149,7 +149,7 @@ function surveyOf(input: RetentionInput, maySee: VisibilityCheck): Survey {
     uncoveredBytes: bytesOf(uncovered(input)),
     unprocessed,
     job,
-    awaited: new Set(decision.awaited),
+    awaited: new Set([...decision.awaited, ...decision.uncompacted]),
     whyAwaited: (segment) => ["unprocessed", reaches(segment, job) ? ofJob : ofSlowest],
   };
 }

@@ -5,7 +5,7 @@ import type { ReplicaContext } from "../replica-context.ts";
 import type { DeletionPlan } from "../truncation/deletion-plan.ts";
 import type { CleanupReason } from "../commands/maintenance-api.ts";
 import { gapText } from "../commands/retention-status.ts";
-import { bytesOf } from "../truncation/retention.ts";
+import { bytesOf, type RetentionInput } from "../truncation/retention.ts";
 import type { TransferPins } from "../truncation/transfer-pins.ts";
 import type { CompactedKeys } from "./compaction/compacted-keys.ts";
 import { Compactor } from "./compaction/compactor.ts";
@@ -19,6 +19,7 @@ const PASS_AT_REST_EVERY_MS = 9500;
 interface Passes {
   readonly isPaused: boolean;
   plan(): DeletionPlan;
+  retentionInput(): RetentionInput;
   saveCheckpoint(segment: SegmentStatus): Promise<void>;
   wake(): void;
 }
@@ -53,6 +54,7 @@ export class Cleaner {
     this.compactor = new Compactor(context, compactedKeys, {
       saveCheckpoint: (segment) => truncation.saveCheckpoint(segment),
       isPaused: () => truncation.isPaused,
+      oldestJob: () => truncation.retentionInput().oldestJob(),
       passAgain: () => task.wake(),
       waitingBytes: () => this.#waitingBytes(),
     });

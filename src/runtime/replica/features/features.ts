@@ -14,6 +14,7 @@ import { Purges } from "./compaction/purges.ts";
 import { Cursors } from "./cursors/cursors.ts";
 import { KeyCheck } from "./encryption/key-check.ts";
 import { KeyRetirement } from "./encryption/key-retirement.ts";
+import { ConsumerMonitor } from "./holds/consumer-monitor.ts";
 import { StoredConsumers } from "./holds/stored-consumers.ts";
 import { KeyIndex } from "./key-index/key-index.ts";
 import { Queues } from "./queues/queues.ts";
@@ -69,7 +70,8 @@ export class Features {
     this.#replica = replica;
 
     this.compactedKeys = new CompactedKeys(context, reader, wakeDeletion);
-    this.purges = new Purges(context, proposals, rolls);
+    const monitor = new ConsumerMonitor(context);
+    this.purges = new Purges(context, proposals, rolls, monitor);
     this.purgeDeadline = new PurgeDeadline(context, {
       get delay() {
         return replica.truncation().cleaner.delay;
@@ -95,7 +97,7 @@ export class Features {
     this.tier = new RemoteTier(context, replica, wakeDeletion);
 
     const { consumers, purges, stoppedState } = this;
-    const parts = { consumers, proposals, purges, rolls, settings, stoppedState };
+    const parts = { consumers, monitor, proposals, purges, rolls, settings, stoppedState };
     this.retention = new RetentionFeatures(context, parts, this.tier);
     this.dueWork = new DueWork(context, replica, this);
   }

@@ -17,7 +17,7 @@ import {
 import type { Rolls } from "../truncation/rolls.ts";
 import type { Purges } from "./compaction/purges.ts";
 import { DeletionInterval } from "./deletion-interval.ts";
-import { ConsumerMonitor } from "./holds/consumer-monitor.ts";
+import type { ConsumerMonitor } from "./holds/consumer-monitor.ts";
 import type { Unprocessed } from "./holds/consumers.ts";
 import { HeldSegments } from "./holds/held-segments.ts";
 import type { StoredConsumers } from "./holds/stored-consumers.ts";
@@ -36,6 +36,7 @@ type PlainFact = "segments" | "snapshotMark" | "logStartOffset" | "appliedIndex"
 
 interface Parts {
   readonly consumers: StoredConsumers;
+  readonly monitor: ConsumerMonitor;
   readonly proposals: ProposalQueue;
   readonly purges: Purges;
   readonly rolls: Rolls;
@@ -64,13 +65,13 @@ export class RetentionFeatures {
 
   constructor(
     context: ReplicaContext,
-    { consumers, proposals, purges, rolls, settings, stoppedState }: Parts,
+    { consumers, monitor, proposals, purges, rolls, settings, stoppedState }: Parts,
     tier: RemoteTier,
   ) {
     this.#context = context;
     this.#proposals = proposals;
     this.#consumers = consumers;
-    this.#watch = new ConsumerMonitor(context);
+    this.#watch = monitor;
     this.#purges = purges;
     this.#rolls = rolls;
     this.#settings = settings;
@@ -122,9 +123,9 @@ export class RetentionFeatures {
 
   /** Adapts the decision to a program's state, to the interval, to large states and to purges. */
   adapt(input: RetentionInput, decision: RetentionDecision): Partial<RetentionDecision> {
-    this.#held.note(decision);
+    this.#held.note(input, decision);
     // Another node may be able to read the log that is waited for.
-    const isBlind = decision.awaited.length > 0 && awaitedJob(input)?.by === "unknown";
+    const isBlind = this.#held.areAny && awaitedJob(input)?.by === "unknown";
     if (isBlind) this.#consumers.needsLogs(this.#watch.awaitedLogs());
 
     const deletes = decision.trim !== undefined || decision.snapshot !== undefined;
@@ -153,6 +154,10 @@ export class RetentionFeatures {
     // A consumer would take the trim for a loss, so it may first pass the offsets, if it still can.
     const waiting = usesCompacted(this.#context) ? this.#watch.unprocessed() : undefined;
     return (waiting?.offset ?? end) < end ? undefined : end;
+  }
+
+  snapshotEntry(index: LogIndex): MaintenanceEntry {
+    return this.#watch.snapshotEntry(index);
   }
 
   /** Returns the entries that begin and end the holds of consumers. */

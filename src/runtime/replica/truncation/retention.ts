@@ -64,7 +64,7 @@ export interface RetentionInput {
   readonly roomBytes?: number;
   /** Finds the oldest unprocessed record. It looks at all logs, so it is called only if needed. */
   readonly unprocessed: () => Unprocessed | undefined;
-  /** Finds the oldest job that has yet to run. It looks at all logs too. */
+  /** Finds the oldest job that is not closed. It looks at all logs too. */
   readonly oldestJob: () => Unprocessed | undefined;
   /** Returns the size of those entries of a segment that contain records, if it is known. */
   readonly recordBytes: (segment: SegmentStatus) => number | undefined;
@@ -94,6 +94,8 @@ export interface RetentionDecision {
    * unprocessed records.
    */
   readonly awaited: readonly SegmentStatus[];
+  /** The segments whose compaction is due, but waits for a job. */
+  readonly uncompacted: readonly SegmentStatus[];
 }
 
 /**
@@ -122,6 +124,7 @@ export function decideRetention(input: RetentionInput): RetentionDecision {
     goes,
     heldFor,
     awaited: beyond.slice(expired.length).map(({ segment }) => segment),
+    uncompacted: compaction.waiting ?? [],
   };
 }
 
@@ -200,7 +203,7 @@ function beyondLimits(input: RetentionInput): RetentionDecision["expired"] {
  * Returns how many of the segments that exceed the size or age limit may be deleted now. With
  * `retention.keep.unprocessed`, a segment is kept if a queue or group has not processed all its
  * records. Without that setting, `retention.bytes` counts only the log's records for such a segment
- * (not the other entries), and `retention.ms` waits for the jobs that have yet to run.
+ * (not the other entries), and `retention.ms` waits for the jobs that are not closed.
  */
 function countReleased(input: RetentionInput, beyond: RetentionDecision["expired"]): number {
   if (beyond.length === 0) return 0;
@@ -221,10 +224,13 @@ function countReleased(input: RetentionInput, beyond: RetentionDecision["expired
   return stays < 0 ? beyond.length : stays;
 }
 
-/** Returns the job for which `retention.ms` waits, unless it waits for all consumers anyway. */
+/**
+ * Returns the job for which compaction or `retention.ms` waits. With `retention.keep.unprocessed`,
+ * the latter waits for all consumers anyway.
+ */
 export function awaitedJob({ oldestJob, settings }: RetentionInput): Unprocessed | undefined {
   const waits = settings.retentionMs !== undefined && !settings.retentionKeepUnprocessed;
-  return waits ? oldestJob() : undefined;
+  return waits || compacts(settings) ? oldestJob() : undefined;
 }
 
 /** Whether the segment ends after the record that a consumer needs. */
@@ -271,14 +277,19 @@ function expiry(
   segment: SegmentStatus,
   isOverLimit: boolean,
 ): ExpiryReason | undefined {
-  const { settings, logStartOffset, nowMs } = input;
+  const { settings, logStartOffset } = input;
   const { nextOffset } = segment;
-  const { retentionMs } = settings;
   if (logStartOffset > 0 && nextOffset <= logStartOffset) return "trimmed";
   if (!deletes(settings)) return undefined;
   if (isOverLimit) return "retention.bytes";
-  const aged = retentionMs !== undefined && nowMs !== undefined && input.keepsOverdue !== true;
-  return aged && newestMs(input, segment) + retentionMs <= nowMs ? "retention.ms" : undefined;
+  return isAged(input, segment) ? "retention.ms" : undefined;
+}
+
+/** Whether the segment is older than `retention.ms`. */
+export function isAged(input: RetentionInput, segment: SegmentStatus): boolean {
+  const { keepsOverdue, nowMs, settings } = input;
+  if (settings.retentionMs === undefined || nowMs === undefined || keepsOverdue) return false;
+  return newestMs(input, segment) + settings.retentionMs <= nowMs;
 }
 
 /**
@@ -338,11 +349,13 @@ function localEnd(input: RetentionInput): number {
 
 /**
  * Returns the last sealed entry as the index of a new snapshot, if compaction is on and enough was
- * written or enough time has passed. Otherwise the index is 0.
+ * written or enough time has passed. Otherwise the index is 0. The snapshot ends before the oldest
+ * job that is not closed, and the sealed segments from there on are `waiting`.
  */
 function snapshotToCompact(input: RetentionInput): {
   readonly index: number;
   readonly needsRoll: boolean;
+  readonly waiting?: readonly SegmentStatus[];
 } {
   const behind = uncovered(input);
   if (!compacts(input.settings) || !hasContent(behind) || !isSnapshotDue(input, behind)) {
@@ -353,8 +366,11 @@ function snapshotToCompact(input: RetentionInput): {
   if (sealed.length === 0) {
     return { index: 0, needsRoll: behind.length === 1 && behind[0]?.state === "active" };
   }
-  const { goes } = heldBack(input, sealed);
-  return { index: sealed[goes - 1]?.lastIndex ?? 0, needsRoll: false };
+
+  const job = input.oldestJob();
+  const done = sealed.filter((segment) => !reaches(segment, job));
+  const index = done[heldBack(input, done).goes - 1]?.lastIndex ?? 0;
+  return { index, needsRoll: false, waiting: sealed.slice(done.length) };
 }
 
 function isSnapshotDue(input: RetentionInput, behind: readonly SegmentStatus[]): boolean {

@@ -126,7 +126,7 @@ export class Truncation {
     this.#sealsWithoutCheck = Math.floor(input.segments.length / SEGMENTS_PER_SKIPPED_CHECK);
 
     const allowed = this.#features.adapt(input, decision);
-    const entries = [...this.#features.holdEntries(), ...entriesFor(allowed)];
+    const entries = [...this.#features.holdEntries(), ...entriesFor(allowed, this.#features)];
     if (entries.length > 0) this.#propose(entries);
   }
 
@@ -346,9 +346,12 @@ export class Truncation {
   }
 }
 
-function entriesFor({ roll, snapshot, trim }: Partial<RetentionDecision>): MaintenanceEntry[] {
+function entriesFor(
+  { roll, snapshot, trim }: Partial<RetentionDecision>,
+  features: RetentionFeatures,
+): MaintenanceEntry[] {
   const entries: MaintenanceEntry[] = [];
-  if (snapshot !== undefined) entries.push({ control: "snapshot", index: snapshot });
+  if (snapshot !== undefined) entries.push(features.snapshotEntry(snapshot));
   if (trim !== undefined) entries.push({ control: "trim", logStartOffset: trim });
   // The roll comes last. The no-op after it begins the next segment, so that this one ends at once.
   // Once `segment.ms` has passed, any entry does that, so no roll is needed.

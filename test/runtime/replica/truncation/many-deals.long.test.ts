@@ -14,14 +14,14 @@ function dealOf(bytes: number): Deal {
   return { control: "deal", id: 1, close: { finished }, release: [], open: [], next: 0, give: [] };
 }
 
-/** Starts one node whose log has a queue, and the default size of segments. */
-async function withQueue(settings: Partial<LogSettings> = {}) {
+/** Starts one node whose log has a queue at the offset `next`, and segments of the default size. */
+async function withQueue(settings: Partial<LogSettings> = {}, next = 0) {
   const options = { nodes: 1, segmentBytes: 64 << 20, maxAppendEntriesBytes: 1 << 20 };
   const cluster = await SmallCluster.started(1, settings, options);
   const log = await cluster.leadingLog();
   const { proposals, reader } = log.replica();
   const queue = { hash: "hash", name: "jobs", byKey: false, window: 1 };
-  await cluster.result(proposals.appendMaintenance([{ control: "createQueue", queue, next: 0 }]));
+  await cluster.result(proposals.appendMaintenance([{ control: "createQueue", queue, next }]));
   const deal = async (count: number, bytes: number): Promise<void> => {
     const entry = dealOf(bytes);
     for (let done = 0; done < count; done++) {
@@ -81,7 +81,7 @@ describe("a log with many deals", () => {
     ["compaction", { cleanupPolicy: "compact", snapshotMaxIntervalMs: 5000 }, 0],
     ["compaction after records", { cleanupPolicy: "compact", snapshotMaxIntervalMs: 5000 }, 20],
   ])("loses them to %s, keeps its queue, and comes to rest", async (_, settings, records) => {
-    const { cluster, log, deal, logBytes } = await withQueue(settings);
+    const { cluster, log, deal, logBytes } = await withQueue(settings, records);
     await cluster.fill(records);
     await cluster.simulation.runFor(10_000);
     await deal(20, 1024);

@@ -1,3 +1,5 @@
+import { LogIndex } from "../../../../src/common/brand.ts";
+import { DEFAULT_LOG } from "../../../../src/common/log-id.ts";
 import type { RunRecord } from "../../../../src/sim/observations/history.ts";
 import type { QueuesRecord } from "../../../../src/sim/observations/queues-record.ts";
 import {
@@ -39,6 +41,17 @@ function troubled(entries: Parameters<typeof goodQueues>[0], runs: QueuesRecord[
       troubled: { ...PROGRESS.troubled, workers },
     },
   });
+}
+
+function afterOrdinarySnapshot(): RunRecord {
+  const closing = deal({ open: [1, 2, 3], give: [] });
+  const queues = goodQueues({ ...NO_WORK, 300: closing });
+  const control = { control: "snapshot", index: LogIndex(1) } as const;
+  const snapshot = { index: 2, timeMs: 20_000, timestamp: 20_000, bytes: 1, records: [], control };
+  const source = [...(queues.logs.get(DEFAULT_LOG.id) ?? []), snapshot];
+
+  const logs = new Map(queues.logs).set(DEFAULT_LOG.id, source);
+  return changed({}, { logs, runs: [], calm: undefined })();
 }
 
 const NO_WORK = Object.fromEntries([2, 3, 4, 5, 6, 7, 8, 9].map((index) => [index, {}]));
@@ -125,6 +138,12 @@ export const PLANTED_QUEUES = [
     plant: changed({ 9: deal({ close: { [closing]: [2], deadLetters: [1] } }) }),
     message: `closes job 2 as ${closing}`,
   })),
+  {
+    check: "no-lost-job",
+    title: "an ordinary compaction removes a replaced job long after its queue was created",
+    plant: afterOrdinarySnapshot,
+    message: "closes job 0 as compacted",
+  },
   {
     check: "no-lost-job",
     title: "a job stays open after the faults",

@@ -9,10 +9,11 @@ import type {
 } from "../../../../storage/compaction/types.ts";
 import type { SegmentStatus } from "../../../../storage/types.ts";
 import type { CleaningJob } from "../../../budgets/cleaning-queue.ts";
+import type { Unprocessed } from "../holds/consumers.ts";
 import type { CompactedKeys } from "./compacted-keys.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { CleanupReason } from "../../commands/maintenance-api.ts";
-import { bytesOf, MAX_HELD_BACK_SEGMENTS } from "../../truncation/retention.ts";
+import { bytesOf, MAX_HELD_BACK_SEGMENTS, reaches } from "../../truncation/retention.ts";
 
 /** A compaction that did not fit is tried again when the free space has grown by this factor. */
 const MORE_ROOM = 1.1;
@@ -35,6 +36,7 @@ interface DueCompaction {
 interface CleanerHooks {
   saveCheckpoint(segment: SegmentStatus): Promise<void>;
   isPaused(): boolean;
+  oldestJob(): Unprocessed | undefined;
   passAgain(): void;
   /** The size of the segments that could be deleted now if no compaction were running. */
   waitingBytes(): number;
@@ -168,7 +170,7 @@ export class Compactor {
 
     // The cleaner's next tick tries again.
     this.#isHeldByRead = order.isPurge !== true && this.#waitsForReads(last.nextOffset);
-    if (this.#isHeldByRead) return;
+    if (this.#isHeldByRead || this.#wouldPassJob(due)) return;
 
     // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
     // caught up.
@@ -207,6 +209,15 @@ export class Compactor {
       this.#compaction = undefined;
       this.#isRewriting = false;
     }
+  }
+
+  /**
+   * The leader ends a snapshot before the oldest job. But the snapshot may be older than a queue,
+   * or than the policy `compact`. A node that does not know all queues relies on the leader.
+   */
+  #wouldPassJob({ last, order }: DueCompaction): boolean {
+    const job = order.isPurge === true ? undefined : this.#cleaner.oldestJob();
+    return job?.by !== "unknown" && reaches(last, job);
   }
 
   #waitsForReads(upTo: number): boolean {
@@ -280,6 +291,12 @@ export class Compactor {
       return { reason: "in progress", explanation };
     }
 
+    const due = this.#dueCompaction();
+    if (due !== undefined && this.#wouldPassJob(due)) {
+      const explanation = "the compaction waits for a job; `balsa queue list` shows the queues";
+      return { reason: "delayed", explanation };
+    }
+
     const { settings } = this.#context.state;
     if (this.#skipped === undefined || !settings || !this.#wasSkipped(settings)) return undefined;
     const { dirtyRatio, ratio } = this.#skipped;
@@ -303,6 +320,12 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
   const { compactionStrategy: strategy } = settings;
   const segmentBytes = segmentLimit(settings);
 
+  // A purge is a compaction that the leader has made mandatory. If this node has not carried out
+  // the latest purge yet, this compaction serves as that purge, even if a later snapshot has
+  // ordered this compaction.
+  const isPurge = (purge?.index ?? 0) > compactedTo;
+  const hasDeadline = isPurge && settings.maxCompactionLagMs !== undefined;
+
   return {
     index: snapshotMark.index,
     snapshotTimestamp: snapshotMark.timestamp,
@@ -310,10 +333,8 @@ function orderOf(state: LogState, settings: LogSettings, compactedTo: LogIndex):
     keyId: state.encryptionKeys.at(-1)?.keyId,
     periodStarts: state.periods.map(({ index }) => index),
     logStartOffset,
-    // A purge is a compaction that the leader has made mandatory. If this node has not carried out
-    // the latest purge yet, this compaction serves as that purge, even if a later snapshot has
-    // ordered this compaction.
-    isPurge: (purge?.index ?? 0) > compactedTo,
+    isPurge,
+    keepsTombstonesFrom: hasDeadline ? undefined : snapshotMark.keepsTombstonesFrom,
     cover: purge && {
       nextOffset: purge.nextOffset,
       timestamp: purge.coveredMs,

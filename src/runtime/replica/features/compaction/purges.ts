@@ -8,6 +8,7 @@ import type { ProposalQueue } from "../../appends/proposals.ts";
 import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { Rolls } from "../../truncation/rolls.ts";
+import type { ConsumerMonitor } from "../holds/consumer-monitor.ts";
 import type { StoppedState } from "../state-machine/stopped-state.ts";
 
 type Context = Pick<
@@ -44,6 +45,7 @@ export class Purges {
   readonly #context: Context;
   readonly #proposals: ProposalQueue;
   readonly #rolls: Rolls;
+  readonly #consumers: ConsumerMonitor;
   /**
    * The purges (forced compactions) that are not committed yet. Each will take its snapshot at the
    * index `from` or later.
@@ -56,10 +58,16 @@ export class Purges {
    */
   #plan: (Pick<LogState, "purge" | "settings"> & { readonly atMs: number }) | undefined;
 
-  constructor(context: Context, proposals: ProposalQueue, rolls: Rolls) {
+  constructor(
+    context: Context,
+    proposals: ProposalQueue,
+    rolls: Rolls,
+    consumers: ConsumerMonitor,
+  ) {
     this.#context = context;
     this.#proposals = proposals;
     this.#rolls = rolls;
+    this.#consumers = consumers;
   }
 
   /**
@@ -105,7 +113,8 @@ export class Purges {
 
         const next = log.segments().find(({ firstIndex }) => firstIndex > index);
         const purgeTo = next?.baseOffset ?? log.start.nextOffset;
-        await this.#proposals.appendMaintenance([{ control: "snapshot", index, purgeTo }]);
+        const entry = { ...this.#consumers.snapshotEntry(index), purgeTo };
+        await this.#proposals.appendMaintenance([entry]);
         // The entry is ignored if an ordinary snapshot at the same index was appended before it. In
         // that case, try again.
         if ((state.purge?.index ?? 0) >= index) return state.snapshotMark.index;

@@ -75,6 +75,8 @@ export interface CursorOpened extends ProducerOpened {
   readonly epoch: number;
   /** The sequence number after the producer's last record, or the offset the group reads next. */
   readonly next: number;
+  /** A group needs no tombstone below this offset. Undefined if the log is too old to say. */
+  readonly tombstonesGoneTo?: number;
 }
 
 /** A named producer or a group. Its name is undefined if this node lacks the key to decrypt it. */

@@ -19,6 +19,7 @@ import {
   MAX_NAMES,
   type OpenedCursor,
   type SourceId,
+  tombstonesField,
 } from "../../../../statemachine/cursors.ts";
 import type { StoredText } from "../../../../statemachine/kafka-generations.ts";
 import { backlogOf, liveCount, type ReadRange } from "../../../../answers/group-position.ts";
@@ -136,13 +137,27 @@ export class Cursors implements CursorsApi {
       const text = storedName(this.#context, name, hash);
       const next = opening.next ?? known?.next ?? first;
       const filter = this.#filterToStore(name, known, opening);
-      opened = { kind, id, epoch, hash, holder, ...text, next, source, filter };
+      const begins = kind === "group" && (known === undefined || opening.next !== undefined);
+      const gone = begins ? this.#tombstonesGone(source, next) : tombstonesField(known ?? {});
+      opened = { kind, id, epoch, hash, holder, ...text, next, source, filter, ...gone };
       return [{ control: "open", opened, forgets }];
     });
 
-    const { id, epoch, next: continues } = opened as OpenedCursor;
+    const { id, epoch, next: continues, tombstonesGoneTo = 0 } = opened as OpenedCursor;
     this.#firstOwnEpoch = Math.min(this.#firstOwnEpoch, epoch);
-    return { id, epoch, next: continues, term, barrier: offset };
+    const gone = kind === "group" && this.#notesTombstones && { tombstonesGoneTo };
+    return { id, epoch, next: continues, term, barrier: offset, ...gone };
+  }
+
+  get #notesTombstones(): boolean {
+    return this.#context.state.clusterVersion >= SINCE_VERSION.keptTombstones;
+  }
+
+  /** Says which tombstones a group cannot miss if it begins at `next`, because they are gone. */
+  #tombstonesGone(source: SourceId | undefined, next: number): Pick<Cursor, "tombstonesGoneTo"> {
+    const { logRef, neighbour } = this.#context;
+    const log = this.#notesTombstones ? neighbour(source ?? logRef.id) : undefined;
+    return tombstonesField({ tombstonesGoneTo: log?.tombstonesGoneTo(next) });
   }
 
   /** Returns the filter that a group has after an opening. Throws if the opening gives another. */
@@ -192,7 +207,8 @@ export class Cursors implements CursorsApi {
       // A commit may arrive late, after appends of the group have already moved its position
       // further.
       const position = mayGoBack ? next : Math.max(next, name.next);
-      return [{ control: "position", id, epoch, next: position }];
+      const gone = mayGoBack && this.#tombstonesGone(name.source, next);
+      return [{ control: "position", id, epoch, next: position, ...gone }];
     });
   }
 

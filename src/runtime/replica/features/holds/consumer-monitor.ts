@@ -1,3 +1,5 @@
+import { type LogIndex, Offset } from "../../../../common/brand.ts";
+import { SINCE_VERSION } from "../../../../common/cluster-version.ts";
 import { DEFAULT_LOG, type LogId } from "../../../../common/log-id.ts";
 import { partitionOf } from "../../../../common/partition-name.ts";
 import {
@@ -6,12 +8,14 @@ import {
   findLog,
   hasDeleted,
 } from "../../../../statemachine/catalogue.ts";
+import type { SnapshotControl } from "../../../../statemachine/control.ts";
 import {
   type ConsumerLog,
   type ConsumerLogs,
   type HoldControl,
   queueLogsOf,
 } from "../../../../statemachine/holds.ts";
+import { compacts } from "../../../../statemachine/settings.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
 import type { Consumer, Unprocessed } from "./consumers.ts";
 
@@ -81,19 +85,45 @@ export class ConsumerMonitor {
     return { offset: Math.max(start, slowest.offset), by: slowest };
   }
 
-  /** Returns the oldest job that has yet to run, or undefined if no queue reads this log. */
+  /** Returns the oldest job that is not closed, or undefined if no queue reads this log. */
   oldestJob(): Unprocessed | undefined {
     const start = this.#context.state.logStartOffset;
     if (this.awaitedLogs().length > 0) return { offset: start, by: "unknown" };
+    return this.#slowestOf(keepsJobs);
+  }
 
-    let oldest: Unprocessed | undefined;
-    for (const by of this.#logIds(queueLogsOf(this.#context.state)?.logs ?? []).flatMap((id) =>
-      this.#consumersIn(id),
-    )) {
-      const offset = Math.max(start, by.oldestJobToRun?.() ?? Number.POSITIVE_INFINITY);
-      if (offset < (oldest?.offset ?? Number.POSITIVE_INFINITY)) oldest = { offset, by };
+  /**
+   * Returns the entry for a snapshot at `index`. In a compacted log, it says which tombstones the
+   * groups have yet to read. Any log may store a group, so all are kept while a copy is behind.
+   */
+  snapshotEntry(index: LogIndex): SnapshotControl {
+    const { neighbour, state } = this.#context;
+    const entry = { control: "snapshot", index } as const;
+    if (state.settings === undefined || !compacts(state.settings)) return entry;
+    if (state.clusterVersion < SINCE_VERSION.keptTombstones) return entry;
+
+    const knowsAll = this.#otherIds([]).every((id) => neighbour(id)?.isCurrent === true);
+    const slowest = () => this.#slowestOf(({ kind }) => kind !== "queue")?.offset;
+    const from = knowsAll ? slowest() : state.logStartOffset;
+    return from === undefined ? entry : { ...entry, keepsTombstonesFrom: Offset(from) };
+  }
+
+  #slowestOf(counts: (consumer: Consumer) => boolean): Unprocessed | undefined {
+    const start = this.#context.state.logStartOffset;
+    const consumers = this.#logIds(this.#list?.logs ?? []).flatMap((id) => this.#consumersIn(id));
+
+    let slowest: Unprocessed | undefined;
+    for (const by of consumers.filter(counts)) {
+      const offset = Math.max(start, by.offset);
+      if (offset < (slowest?.offset ?? Number.POSITIVE_INFINITY)) slowest = { offset, by };
     }
-    return oldest;
+    return slowest;
+  }
+
+  /** The list that has the logs with this log's queues, and perhaps those with its groups. */
+  get #list(): ConsumerLogs | undefined {
+    const { state } = this.#context;
+    return state.holds.consumerLogs ?? queueLogsOf(state);
   }
 
   /**
@@ -101,8 +131,8 @@ export class ConsumerMonitor {
    * node may not show it. Without a complete list, any log may store one.
    */
   awaitedLogs(): readonly LogId[] {
-    const { neighbour, state } = this.#context;
-    const { complete = false, logs = [] } = queueLogsOf(state) ?? {};
+    const { neighbour } = this.#context;
+    const { complete = false, logs = [] } = this.#list ?? {};
     return this.#otherIds(logs).filter((id) => {
       const index = indexIn(logs, id);
       if (complete && index === 0) return false;
@@ -140,14 +170,17 @@ export class ConsumerMonitor {
     const completes = !known.complete && others.length > 0 && this.#knowsAllQueues();
     return this.#entryFor(known, completes || this.#hasNewHold(known, others), () => ({
       complete: known.complete || completes,
-      logs: this.#updated(known.logs, others, ({ kind }) => kind === "queue" || kind === "hold"),
+      logs: this.#updated(known.logs, others, keepsJobs),
     }));
   }
 
-  /** Whether an incomplete list can be completed now. Only `retention.ms` needs that. */
+  /** Whether an incomplete list can be completed now. `retention.ms` and compaction need that. */
   #knowsAllQueues(): boolean {
     const { clock, state } = this.#context;
-    if (state.settings?.retentionMs === undefined) return false;
+    const { settings } = state;
+    if (settings === undefined) return false;
+    if (settings.retentionMs === undefined && !compacts(settings)) return false;
+
     this.#incompleteSinceMs ??= clock.nowMs();
     return clock.nowMs() >= this.#incompleteSinceMs + SETTLE_MS && this.awaitedLogs().length === 0;
   }
@@ -267,6 +300,11 @@ export class ConsumerMonitor {
     if (clock.nowMs() >= this.#startedMs + REPLAY_MS) return true;
     return allLogIds(this.#context).every((id) => id === logRef.id || neighbour(id)?.isReplayed);
   }
+}
+
+/** A hold counts too, because it may stand for a queue that is being created. */
+function keepsJobs({ kind }: Consumer): boolean {
+  return kind === "queue" || kind === "hold";
 }
 
 /** Whether this node has applied the deletion of the log. */

@@ -9,8 +9,8 @@ export interface Consumer {
   readonly log: LogRef;
   /** The offset of the oldest record that the consumer has not processed. */
   readonly offset: number;
-  /** Returns the offset of the oldest job that has yet to run, for a queue and for a hold. */
-  readonly oldestJobToRun?: () => number;
+  /** True for a queue whose oldest job is parked. */
+  readonly isParked?: boolean;
   /** Set for a Kafka group that has a position only in other partitions of the topic. */
   readonly lacksPosition?: true;
   /** True for a group whose member may only inspect the log. */
@@ -49,6 +49,8 @@ export interface SiblingLog {
    * jobs below the offset `start` are ignored.
    */
   consumersOf(source: LogId, start: number): readonly Consumer[];
+  /** Returns the offset below which a group that begins at `offset` needs no tombstone. */
+  tombstonesGoneTo(offset: number): number;
   /**
    * Called when this node has applied another log's entry that asks this log to stop retention at
    * an offset (a *hold*).
@@ -72,6 +74,7 @@ export function unprocessedText({ by, offset }: Unprocessed, maySee: VisibilityC
   const place = by.kind === "Kafka group" ? "" : ` of the log ${by.log.name}`;
   const who =
     name === undefined ? `a ${by.kind}` : `the ${by.kind} ${JSON.stringify(name)}${place}`;
+  if (by.isParked === true) return `${who} has a parked job at offset ${offset}`;
   return by.lacksPosition
     ? `${who} reads other partitions of this topic, but has no position in this one`
     : `${who} has not processed offset ${offset}`;

@@ -3,7 +3,13 @@ import type { SegmentStatus } from "../../../../storage/types.ts";
 import { sizeText } from "../../../../common/text/event-text.ts";
 import { settingsInForce } from "../../settings-in-force.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
-import { bytesOf, hasRecords, type RetentionDecision } from "../../truncation/retention.ts";
+import {
+  bytesOf,
+  hasRecords,
+  isAged,
+  type RetentionDecision,
+  type RetentionInput,
+} from "../../truncation/retention.ts";
 
 /**
  * A problem is reported once a consumer has kept retention from deleting the same segment for this
@@ -11,15 +17,21 @@ import { bytesOf, hasRecords, type RetentionDecision } from "../../truncation/re
  */
 const LASTING_HOLD_MS = 10_000;
 
-/** Follows the segments that retention keeps for slow consumers, and measures their records. */
+/** The segments that stay as they are only because consumers have not processed their records. */
+interface Held {
+  /** The first index of the oldest segment. */
+  readonly from: LogIndex;
+  /** The time since which `from` has not changed. */
+  readonly sinceMs: number;
+  /** What would otherwise delete or rewrite the oldest segment. */
+  readonly rule: "age" | "size" | "compaction";
+  readonly bytes: number;
+}
+
+/** Follows the segments that the log keeps for slow consumers, and measures their records. */
 export class HeldSegments {
   readonly #context: ReplicaContext;
-  /**
-   * Describes the segments that retention keeps only because consumers have not processed their
-   * records. `from` is their first index, `sinceMs` the time since which `from` has not changed,
-   * and `bytes` their size.
-   */
-  #held: { readonly from: LogIndex; readonly sinceMs: number; readonly bytes: number } | undefined;
+  #held: Held | undefined;
   /** True if the size of the records in each segment is known, or is being measured. */
   #isMeasured = false;
 
@@ -36,35 +48,36 @@ export class HeldSegments {
   }
 
   /**
-   * A message that reports that retention has been blocked for a long time. Retention is blocked
-   * when it must keep segments beyond its size or age limit for slow consumers. Only the leader
-   * returns this message.
+   * A message that reports that consumers have kept retention or compaction waiting for a long
+   * time. Only the leader returns this message.
    */
   get lastingHold(): string | undefined {
     if (this.#held === undefined) return undefined;
-    const { bytes, sinceMs } = this.#held;
+    const { bytes, rule, sinceMs } = this.#held;
+    if (this.#context.clock.nowMs() < sinceMs + LASTING_HOLD_MS) return undefined;
+    if (rule === "compaction") return `the compaction of ${sizeText(bytes)} waits for a job`;
+
     const { retentionBytes = 0, retentionKeepUnprocessed } = settingsInForce(this.#context);
     // Tolerate an excess of up to `retention.bytes`. Some excess is normal, because the entries in
     // which queues and groups record their progress make the log larger too.
-    if (!retentionKeepUnprocessed && bytes <= retentionBytes) return undefined;
-    if (this.#context.clock.nowMs() < sinceMs + LASTING_HOLD_MS) return undefined;
+    if (rule === "size" && !retentionKeepUnprocessed && bytes <= retentionBytes) return undefined;
     return `retention keeps ${sizeText(bytes)} beyond its limits for unprocessed records`;
   }
 
-  note({ awaited }: RetentionDecision): void {
+  note(input: RetentionInput, { awaited, uncompacted }: RetentionDecision): void {
     const { clock, fail } = this.#context;
-    const from = awaited[0]?.firstIndex;
-    const before = this.#held?.from === from ? this.#held : undefined;
-    const sinceMs = before?.sinceMs ?? clock.nowMs();
-    this.#held = from === undefined ? undefined : { from, sinceMs, bytes: bytesOf(awaited) };
+    const segments = awaited.length > 0 ? awaited : uncompacted;
+    const [oldest] = segments;
+    if (oldest === undefined) return this.forget();
 
-    if (
-      from !== undefined &&
-      !this.#isMeasured &&
-      !settingsInForce(this.#context).retentionKeepUnprocessed
-    ) {
-      this.#measureSegments().catch(fail);
-    }
+    const from = oldest.firstIndex;
+    const sinceMs = this.#held?.from === from ? this.#held.sinceMs : clock.nowMs();
+    const limit = isAged(input, oldest) ? "age" : "size";
+    const rule = segments === awaited ? limit : "compaction";
+    this.#held = { from, sinceMs, rule, bytes: bytesOf(segments) };
+
+    const needsSizes = segments === awaited && !input.settings.retentionKeepUnprocessed;
+    if (needsSizes && !this.#isMeasured) this.#measureSegments().catch(fail);
   }
 
   /**

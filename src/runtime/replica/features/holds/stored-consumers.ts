@@ -7,6 +7,7 @@ import { type Cursor, isGroup, isObserver } from "../../../../statemachine/curso
 import { type Hold, type HoldControl, queueLogsOf } from "../../../../statemachine/holds.ts";
 import type { LogState } from "../../../../statemachine/log-state.ts";
 import { type Queue, stateOf } from "../../../../statemachine/queues.ts";
+import { deletionsDroppedTo } from "../../../../storage/compaction/manifest.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
 import type { ReadGate } from "../../reads/read-gate.ts";
 import type { ReplicaContext } from "../../replica-context.ts";
@@ -121,8 +122,7 @@ export class StoredConsumers implements SiblingLog {
       const { definition } = queue;
       if ((definition.source ?? log.id) !== source) continue;
       const name = () => new QueueTexts(context, definition.hash).decrypt(definition.name);
-      const oldestJobToRun = () => oldestToRun(queue, start);
-      found.push({ kind: "queue", log, offset: oldestJob(queue, start), oldestJobToRun, name });
+      found.push({ kind: "queue", log, ...oldestJob(queue, start), name });
     }
 
     for (const cursor of state.cursors.all()) {
@@ -142,12 +142,21 @@ export class StoredConsumers implements SiblingLog {
 
     const hold = state.holds.taken.find((one) => one.source === source);
     if (hold !== undefined) {
-      const { offset } = hold;
-      const oldestJobToRun = () => offset;
-      found.push({ kind: "hold", log, offset, oldestJobToRun, name: () => undefined });
+      found.push({ kind: "hold", log, offset: hold.offset, name: () => undefined });
     }
 
     return found;
+  }
+
+  tombstonesGoneTo(offset: number): number {
+    const { compacted, state } = this.#context;
+    const { manifest } = compacted;
+    if (manifest === undefined) return compacted.upTo.nextOffset;
+
+    // From the start, a group gets no value that a tombstone below `cleanTo` deletes. So it does
+    // not matter if another node, or a compaction that is running, has dropped more of those.
+    const cleanTo = offset <= state.logStartOffset ? manifest.cleanTo : 0;
+    return Math.max(cleanTo, deletionsDroppedTo(manifest));
   }
 
   /**
@@ -336,21 +345,11 @@ export function needsHold(group: Cursor | undefined, offset: number): boolean {
   return group === undefined || offset < group.next;
 }
 
-/** Returns the offset of the oldest unfinished job at or after `start`. */
-function oldestJob({ jobs, next }: Queue, start: number): number {
+/** Describes the oldest job at or after `start` that is not closed. */
+function oldestJob({ jobs, next }: Queue, start: number): Pick<Consumer, "isParked" | "offset"> {
   const [oldest] = jobs.values(start);
-  return oldest?.offset ?? next;
-}
-
-/**
- * Like `oldestJob`, but skips the parked jobs, so that one failure does not keep all later records.
- * In a queue that is ordered by key they count, because their loss would stop that queue.
- */
-function oldestToRun({ definition, jobs, next }: Queue, start: number): number {
-  for (const job of jobs.values(start)) {
-    if (stateOf(job) !== "parked" || definition.byKey) return job.offset;
-  }
-  return next;
+  if (oldest === undefined) return { offset: next };
+  return { offset: oldest.offset, isParked: stateOf(oldest) === "parked" };
 }
 
 function unconfirmed(): LogError {

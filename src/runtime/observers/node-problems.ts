@@ -14,7 +14,7 @@ export function problemsOfNode(
   named: NamedLogs,
   eraser: RemoteEraser,
   copy: CopyDetector,
-  _incoming: IncomingLogs,
+  incoming: IncomingLogs,
 ): readonly Problem[] {
   const unknown = named.unknownPaths.join(", ");
   const slow = "its link was much slower than those between the other nodes when it last led";
@@ -27,6 +27,7 @@ export function problemsOfNode(
     linkSlow: validation.link.isSlow ? slow : undefined,
     remoteDelayed: eraser.delay,
     remoteForeign: context.storeOwner().problem,
+    unfinishedCopy: incoming.problem,
     unknownDirectory: unknown === "" ? undefined : `no list of its logs has ${unknown}`,
   });
 }

@@ -171,6 +171,10 @@ export const PROBLEM_KINDS = {
     severity: "warning",
     fix: "find `met an unexpected` in this node's output, and report the stack as a bug",
   },
+  unfinishedCopy: {
+    severity: "warning",
+    fix: "repeat that command, or delete these folders; otherwise the node does so within a day",
+  },
   unknownDirectory: {
     severity: "warning",
     fix: "move it away if nobody needs it, and restart the node",

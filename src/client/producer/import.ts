@@ -83,6 +83,8 @@ export interface ImportResult {
 const MAX_BUFFERED_BYTES = 16 << 20;
 const INTERRUPT_GRACE_MS = 2_000;
 const REOPEN_MS = 100;
+/** An input for which the import has waited this long has shown what it had at the start. */
+const CAUGHT_UP_MS = 5_000;
 /** An import waits at most this long to learn where segments end, since it can do without. */
 const SEGMENT_ROOM_TIMEOUT_MS = 2_000;
 /** A short `silenceMs` shortens that wait to this share of itself. */
@@ -127,6 +129,9 @@ class Import {
   #knownEnd: number | undefined;
   #skipped = 0;
   #skippedRecords: SkippedRecords | undefined;
+  /** How long the import has waited for the records that it skips. */
+  #waitedMs = 0;
+  #hasSearched = false;
   #sent = 0;
   #acknowledged = 0;
   #unknown = 0;
@@ -185,8 +190,11 @@ class Import {
         if (slice.isOver) await slice.next();
         if (signal.aborted) throw signal.reason;
 
+        const next = input.next();
+        if (this.#stillKnown > 0) await this.#checkIfSlow(next);
+
         // Waiting for input must not delay the report of a failure.
-        const { done, value: read } = await within(signal, input.next());
+        const { done, value: read } = await within(signal, next);
         if (done === true) {
           if (this.#stillKnown > 0) await this.#refuseOtherInput("differenceAtEnd");
           return;
@@ -208,6 +216,27 @@ class Import {
       }
     } finally {
       input.return().catch(() => undefined);
+    }
+  }
+
+  /**
+   * An input such as `tail -F` never ends, and may take days to reach the records that the log
+   * knows best. So the records are also compared when the input becomes slow.
+   */
+  async #checkIfSlow(next: Promise<unknown>): Promise<void> {
+    const { clock, onOutage, scheduler } = this.#options;
+    const sinceMs = clock.nowMs();
+    using pause = new Scope().follow(this.#reading.signal).limit(scheduler, CAUGHT_UP_MS);
+    await within(pause.signal, next).catch(() => undefined);
+    if (this.#reading.signal.aborted || this.#skipped === 0) return;
+    this.#waitedMs += clock.nowMs() - sinceMs;
+
+    // An import that outlasts outages runs unattended, so it needs a proof, as at an end.
+    if (pause.signal.aborted && onOutage !== undefined) {
+      await this.#refuseOtherInput("differenceAtEnd");
+    } else if (!this.#hasSearched && (pause.signal.aborted || this.#waitedMs >= CAUGHT_UP_MS)) {
+      this.#hasSearched = true;
+      await this.#refuseOtherInput("differenceBySearch");
     }
   }
 
@@ -267,7 +296,9 @@ class Import {
     }
   }
 
-  async #refuseOtherInput(check: "difference" | "differenceAtEnd"): Promise<void> {
+  async #refuseOtherInput(
+    check: "difference" | "differenceBySearch" | "differenceAtEnd",
+  ): Promise<void> {
     const records = this.#skippedRecords;
     const why = records && (await this.#despiteOutages(() => records[check]()));
     if (why === undefined) return;

@@ -59,6 +59,11 @@ export class SkippedRecords {
     return this.#differenceFrom(await this.#probe());
   }
 
+  /** Compares the newest skipped record also if other writers have appended in between. */
+  async differenceBySearch(): Promise<string | undefined> {
+    return this.#differenceFrom((await this.#probe()) ?? (await this.#search()));
+  }
+
   /**
    * Judges an input that has ended before the name's last record. It needs a proof that it is a
    * part of the earlier input, because nothing of it is appended.

@@ -4,7 +4,7 @@ import { withoutHint } from "../../src/common/errors.ts";
 import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { codecs, type Job } from "../../src/index.ts";
 import { alsoOnOpen } from "../support/also-on-open.ts";
-import { bill, never, numbered, startRig } from "./queue-rig.ts";
+import { bill, type Handler, never, numbered, startRig } from "./queue-rig.ts";
 
 // The exceptions need the simulated clock, or a crash.
 const it = alsoOnOpen("repeats a failing job after growing", "warns once about each error");
@@ -140,7 +140,7 @@ describe("A queue", () => {
 describe("The results of a job", () => {
   it("are none for nothing or an empty array, and otherwise encoded as a group's", async () => {
     const { cluster, order, runs, start, values } = await startRig({ nodes: 1 });
-    const returned = [undefined, null, [], ["plain", { value: { total: 1 } }]];
+    const returned = [undefined, null, [], [Buffer.from("plain"), { value: { total: 1 } }]];
     await order(numbered(5));
     start((job) => (job.offset < 4 ? returned[job.offset] : [job]), {}, { codec: codecs.json() });
     await cluster.sleep(3000);
@@ -255,7 +255,8 @@ describe("A dead job", () => {
   it("is what a record becomes that the codec cannot decode", async () => {
     const { cluster, order, runs, start, written } = await startRig({ nodes: 1 });
     await order(["{", "1"]);
-    start(bill, { maxAttempts: 2, deadLetters: "dead" }, { codec: codecs.json() });
+    const billed: Handler = ({ value }) => [Buffer.from(`bill ${value}`)];
+    start(billed, { maxAttempts: 2, deadLetters: "dead" }, { codec: codecs.json() });
     expect([await written(1), await written(1, "dead")]).toEqual([["bill 1"], ["{"]]);
     const [letter] = await cluster.read({ log: "dead" });
     expect(letter?.headers.get("balsa-error")).toMatch(/^the codec cannot decode .* offset 0/);

@@ -27,7 +27,10 @@ export interface QueueOptions<V = Uint8Array> {
    * in any order.
    */
   readonly order?: "key" | undefined;
-  /** Decodes the values of jobs, and encodes results that are neither strings nor bytes. */
+  /**
+   * Decodes the values of jobs, and encodes results. Bytes are stored as they are, and a string is
+   * refused unless the codec stores it as plain text.
+   */
   readonly codec?: Codec<V> | undefined;
   /**
    * The most jobs that the queue may have read from the log but not yet finished. The default is

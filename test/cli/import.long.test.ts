@@ -72,6 +72,19 @@ describe("balsa append", () => {
     expect([code, stderr]).toEqual([3, expect.stringContaining("continue with record 3")]);
   });
 
+  it("stores each row of a CSV file once, although the first run has ended early", async () => {
+    const words = ["append", "--csv", "--key-field", "id", "--producer", "csv", "--sequence", "0"];
+    const rows = 'id,note\nrow,"a,\nb"\nrow,c';
+
+    const cut = await single.balsa([...words, "--wait"], { input: rows });
+    expect([cut.code, cut.stderr]).toEqual([3, expect.stringContaining("line 4 has no end")]);
+    for (const _ of [1, 2]) {
+      expect((await single.balsa(words, { input: `${rows}d\n` })).code).toBe(0);
+    }
+
+    expect(await valuesOf("row")).toBe('{"id":"row","note":"a,\\nb"}\n{"id":"row","note":"cd"}\n');
+  });
+
   it("refuses another input under a producer's name, and warns of a gap", async () => {
     const words = ["append", "-q", "--producer", "short", "--sequence"];
     await single.balsa([...words, "0", "a", "b", "c"]);

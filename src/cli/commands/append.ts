@@ -15,6 +15,7 @@ import {
   InputNotes,
 } from "../records/append-input.ts";
 import { importFailure, importWarning } from "../records/append-report.ts";
+import { CsvRows } from "../records/csv-rows.ts";
 import { OutageNotice, startWhenUp } from "../records/outage.ts";
 import { InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
@@ -23,7 +24,7 @@ import { Failure, invalidValue } from "../failure.ts";
 import { formatCount, sizeText } from "../../common/text/event-text.ts";
 import { pluralize } from "../output/numbers.ts";
 import { parseKeyOffset } from "../records/read-position.ts";
-import { parseByte } from "../records/record-text.ts";
+import { parseByte, unescaped } from "../records/record-text.ts";
 import { say } from "../output/terminal.ts";
 import { onStopSignal } from "../stop-signals.ts";
 
@@ -52,8 +53,16 @@ const flags = {
     type: "boolean",
     describe: "The input is JSON objects, in lines or in arrays; each is stored whole as a value",
   },
+  csv: {
+    type: "boolean",
+    describe: "The input is CSV with a header; each row is stored as a JSON object of strings",
+  },
+  separator: {
+    read: parseSeparator,
+    describe: "With --csv: what separates the cells; by default the , ; \\t or | in the header",
+  },
   "key-field": {
-    describe: "Like --objects, with this field of each object as its key: host, kubernetes.pod",
+    describe: "This column of --csv, or else this field of each JSON object, is the key: host, a.b",
   },
   header: {
     alias: "H",
@@ -111,6 +120,12 @@ function parseHeader(text: string): readonly [name: string, value: string] {
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
+function parseSeparator(text: string): string {
+  const separator = unescaped(text).toString();
+  if (/^[^"\r\n]$/u.test(separator)) return separator;
+  throw new InvalidValue(`"${text}" is not one character, such as ; or \\t`);
+}
+
 function parseDelay(text: string): number {
   const delayMs = parseDurationMs(text);
   if (delayMs > MAX_JOB_DELAY_MS) throw new InvalidValue(`"${text}" is more than a year`);
@@ -161,7 +176,13 @@ export const append = defineCommand({
     "lost, nothing is written twice.",
   positionals,
   flags,
-  refuses: [["delimiter", "with", "value"]],
+  refuses: [
+    ["delimiter", "with", "value"],
+    ["csv", "with", "value"],
+    ["delimiter", "with", "csv"],
+    ["objects", "with", "csv"],
+    ["separator", "without", "csv"],
+  ],
   ignores: [
     ["delimiter", "with", "objects"],
     ["delimiter", "with", "key-field"],
@@ -172,6 +193,7 @@ export const append = defineCommand({
     ["append -D '' -k page < page.html", "a whole file as one record"],
     ["append -J < records.ndjson", "what `balsa tail -w ndjson` has printed"],
     ["append --key-field host < app.ndjson", "each JSON object whole, with its host as the key"],
+    ["append --csv --key-field id < orders.csv", "each row as JSON, with its id as the key"],
     ["append --wait < /var/log/dpkg.log", "waits while the cluster is down, however long"],
     ["append -K : 'o-1:{\"total\":42}'", "key o-1"],
     ["append -k o-1 -H source=shop 42", "key o-1, and a header"],
@@ -191,9 +213,12 @@ export const append = defineCommand({
     if (fromJson && (key ?? keyDelimiter ?? header[0]) !== undefined) {
       throw invalidValue("--from-json", "keys and headers come from the JSON already");
     }
-    if (hasObjects(args) && (fromJson || tombstone || (key ?? keyDelimiter) !== undefined)) {
+    if (
+      (args.csv || hasObjects(args)) &&
+      (fromJson || tombstone || (key ?? keyDelimiter) !== undefined)
+    ) {
       throw invalidValue(
-        args.objects ? "--objects" : "--key-field",
+        args.csv ? "--csv" : args.objects ? "--objects" : "--key-field",
         "does not go with --key, --key-delimiter, --from-json or --tombstone",
         "each object is stored whole, and --key-field NAME takes its key from the field NAME",
       );
@@ -221,8 +246,8 @@ export const append = defineCommand({
   },
 });
 
-function hasObjects({ objects, keyField }: Arguments): boolean {
-  return objects || keyField !== undefined;
+function hasObjects({ csv, objects, keyField }: Arguments): boolean {
+  return !csv && (objects || keyField !== undefined);
 }
 
 const PROGRESS_INTERVAL_MS = 250;
@@ -287,11 +312,12 @@ class AppendRun {
     const args = this.#args;
     const { importRecords } = await import("../../client/producer/import.ts");
     const { LogHandle } = await import("../../client/log.ts");
+    const csv = args.csv ? await CsvRows.open(args) : undefined;
     this.#progress = new AppendProgress();
     const stopProgress = this.#showProgress();
 
     const { expectLastKeyOffset } = args;
-    const input = this.#batches();
+    const input = this.#batches(csv);
     const batches =
       expectLastKeyOffset === undefined ? input : conditionalBatch(input, expectLastKeyOffset);
 
@@ -376,7 +402,7 @@ class AppendRun {
     return this.#args.writeOut === "json" || this.#args.writeOut === "ndjson";
   }
 
-  #batches(): AsyncIterable<Batch> | Iterable<Batch> {
+  #batches(csv: CsvRows | undefined): AsyncIterable<Batch> | Iterable<Batch> {
     const { value: values, key, keyDelimiter, header, tombstone, rate } = this.#args;
     const maxRecords = Math.min(BATCH_RECORDS, Math.max(1, Math.floor((rate ?? Infinity) / 20)));
     const json = this.#json;
@@ -384,7 +410,10 @@ class AppendRun {
     const options = { json, key, keyDelimiter, headers: header, tombstone, maxRecords, notes };
     if (values.length > 0) return batchesOfValues(values, options);
     if (process.stdin.isTTY === true) say("reading lines from the terminal; Ctrl-D ends");
-    return batchesOfLines(process.stdin, options, this.#args.delimiter);
+
+    // Such a command runs for long, and is repeated after it was stopped.
+    const mayGrow = this.#args.wait && this.#args.sequence !== undefined;
+    return batchesOfLines(process.stdin, { ...options, csv, mayGrow }, this.#args.delimiter);
   }
 
   #acknowledged(acks: readonly AppendAck[], { valueBytes }: BatchSize): void {

@@ -20,6 +20,7 @@ import { LineSplitter } from "../../input/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../input/object-splitter.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { pluralize } from "../output/numbers.ts";
+import type { CsvRows } from "./csv-rows.ts";
 import { KeyDelimiter } from "./key-delimiter.ts";
 
 /** Batches are large enough for speed and far below the limits. */
@@ -29,11 +30,17 @@ const BATCH_BYTES = 512 << 10;
 const LARGE_ARRAY_BYTES = 64 << 10;
 const WITH_OBJECTS = "with --objects, each of its objects becomes a record";
 const NO_DELIMITER = "has no key: the --key-delimiter is not in it";
+const ZERO_IN_KEY = "has zero bytes in its key, as UTF-16 has";
 const AS_BYTES = String.raw`-D '\n'`;
+const WITH_CSV =
+  "--csv --key-field NAME, in place of -K, reads a table with a header and quotes; " +
+  `if the quotes are part of the text, add ${AS_BYTES}`;
 
 interface InputOptions {
   /** If set, the input is records as `tail -w ndjson` prints them, or objects to store whole. */
   readonly json?: JsonRecords | JsonObjects | undefined;
+  /** If set, the input is a table, and each row is a record. */
+  readonly csv?: CsvRows | undefined;
   /** Key of every record. */
   readonly key?: string | undefined;
   readonly keyDelimiter?: string | undefined;
@@ -43,6 +50,8 @@ interface InputOptions {
   /** The largest number of records in one batch. */
   readonly maxRecords?: number | undefined;
   readonly notes?: InputNotes | undefined;
+  /** Refuses a last line without an end, because a later run may bring its rest. */
+  readonly mayGrow?: boolean;
 }
 
 /**
@@ -109,6 +118,7 @@ export async function* batchesOfLines(
   options: InputOptions,
   delimiter?: number | "none",
 ): AsyncGenerator<Batch> {
+  const { csv } = options;
   const isText = delimiter === undefined && options.json === undefined;
   const gather = new Gatherer(options, isText ? "text" : "bytes");
 
@@ -121,26 +131,48 @@ export async function* batchesOfLines(
   };
   const objects = options.json instanceof JsonObjects ? new ObjectSplitter() : undefined;
   const pieces = new LineSplitter(maxBytes, refuse, delimiter);
-  const splitter = objects ?? (isText ? new TextLines(pieces, AS_BYTES) : pieces);
+  const asBytes = csv === undefined ? AS_BYTES : `${AS_BYTES} in place of --csv`;
+  const splitter = objects ?? (isText ? new TextLines(pieces, asBytes) : pieces);
 
   let lines = 0;
-  const add = (line: Buffer): Generator<Batch> => {
-    if (lines === 0 && isText && beginsLikeGzip(line)) {
-      throw invalid("the input is compressed with gzip", "decompress it: gunzip < FILE");
+  function* counted(arrived: Iterable<Buffer>): Generator<Buffer> {
+    for (const line of arrived) {
+      if (lines === 0 && isText && beginsLikeGzip(line)) {
+        throw invalid("the input is compressed with gzip", "decompress it: gunzip < FILE");
+      }
+      if (lines === 0 && options.json === undefined && delimiter !== "none") {
+        options.notes?.firstLine(line);
+      }
+      lines++;
+      yield line;
     }
-    if (lines === 0 && options.json === undefined && delimiter !== "none") {
-      options.notes?.firstLine(line);
+  }
+
+  function* add(arrived: Iterable<Buffer>): Generator<Batch> {
+    if (csv !== undefined) {
+      for (const row of csv.read(counted(arrived))) yield* gather.addRecord(row, row.place);
+      return;
     }
-    return gather.add(line, objects?.place ?? `line ${++lines}`);
-  };
+    for (const line of counted(arrived)) yield* gather.add(line, objects?.place ?? `line ${lines}`);
+  }
 
   try {
     for await (const chunk of isText || options.json !== undefined ? asUtf8(stream) : stream) {
-      for (const line of splitter.split(chunk as Buffer)) yield* add(line);
+      yield* add(splitter.split(chunk as Buffer));
       yield* gather.rest();
     }
+
     const last = splitter.rest();
-    if (last !== undefined) yield* add(last);
+    // JSON itself shows whether it is whole.
+    const mayBeCut = options.mayGrow === true && options.json === undefined && delimiter !== "none";
+    if (last !== undefined && mayBeCut) {
+      throw invalid(
+        `line ${lines + 1} has no end, so it may be cut off, and is not appended`,
+        "repeat the command when the line has its end; if it is whole already, leave out --wait",
+      );
+    }
+    if (last !== undefined) yield* add([last]);
+    csv?.end();
   } catch (error) {
     yield* gather.rest();
     throw error;
@@ -212,7 +244,11 @@ class Gatherer {
    */
   *add(line: Buffer, name: string): Generator<Batch> {
     const input = this.#json === undefined ? this.#split(line, name) : this.#json.read(line, name);
-    if (input === undefined) return;
+    if (input !== undefined) yield* this.addRecord(input, name, line);
+  }
+
+  /** @param line the record's text in the input, for the error */
+  *addRecord(input: Partial<Input>, name: string, line?: Buffer): Generator<Batch> {
     const { key, value, headers = this.#headers, createTime } = input;
     const record = batchRecordOf({ key, value, headers, createTime });
     const size = recordSize(record);
@@ -242,7 +278,10 @@ class Gatherer {
     const { key, value } = delimiter?.split(line) ?? { key: this.#key, value: line };
     if (delimiter !== undefined && this.#source === "text") {
       if (delimiter.isBlankRow(line)) return undefined;
-      const fault = key === undefined ? NO_DELIMITER : delimiter.faultOf(key, value);
+      const quote = key === undefined ? undefined : delimiter.quoteIn(key, value);
+      if (quote !== undefined) throw invalid(`${name} has ${quote}`, WITH_CSV);
+
+      const fault = key === undefined ? NO_DELIMITER : key.includes(0) ? ZERO_IN_KEY : undefined;
       if (fault !== undefined) {
         throw invalid(`${name} ${fault}`, `${AS_BYTES} stores such lines as they are`);
       }
@@ -256,13 +295,13 @@ class Gatherer {
   }
 }
 
-function tooLarge(what: string, beginning: Buffer, bytes?: number): Failure {
+function tooLarge(what: string, beginning: Buffer | undefined, bytes?: number): Failure {
   return new Failure(
     EXIT.invalidValue,
     "RECORD_TOO_LARGE",
     `${what} ${bytes === undefined ? "is too large" : `makes a record of ${bytes} bytes`}; ` +
       `the limit is ${MAX_RECORD_BYTES}, with key, headers and a few bytes of encoding`,
-    beginsArrayOfObjects(beginning)
+    beginning !== undefined && beginsArrayOfObjects(beginning)
       ? `it looks like a JSON array: ${WITH_OBJECTS}`
       : "store the large value elsewhere and append its name",
   );

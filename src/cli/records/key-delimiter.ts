@@ -25,13 +25,31 @@ export class KeyDelimiter {
     return /^[ \t]*$/.test(rest);
   }
 
-  /** Says why a row of text cannot be stored as it was meant, if there is a reason. */
-  faultOf(key: Buffer, value: Buffer): string | undefined {
-    if (key.includes(0)) return "has zero bytes in its key, as UTF-16 has";
-    if (key[0] !== QUOTE && value[0] !== QUOTE) return undefined;
+  /** Names a quote with which a table encloses a cell, if the row seems to have one. */
+  quoteIn(key: Buffer, value: Buffer): string | undefined {
+    if (key[0] !== QUOTE && !value.includes(QUOTE)) return undefined;
+    const delimiter = this.#bytes.toString();
+    if (!/^[\t,;]$/.test(delimiter)) return undefined;
+
     // The quotes of a table's cell are no data, but those of JSON are. JSON never doubles a quote.
-    const isTable = /^[\t,;]$/.test(this.#bytes.toString());
-    const isQuoted = key[0] === QUOTE || /[^\\]""./s.test(value.toString("latin1"));
-    return isTable && isQuoted ? "has a cell in quotes: save the table without them" : undefined;
+    const cells = value.toString("latin1");
+    const isQuoted = key[0] === QUOTE || (value[0] === QUOTE && /[^\\]""./s.test(cells));
+    if (isQuoted) return "a cell in quotes";
+    return endsInQuotes(cells, delimiter) && !isJson(cells) ? "an open quote" : undefined;
+  }
+}
+
+/** Whether a cell begins with a quote that the line does not close. */
+function endsInQuotes(cells: string, delimiter: string): boolean {
+  const parts = `${delimiter}${cells}`.replaceAll('""', "").split('"');
+  return parts.length % 2 === 0 && parts.at(-2)?.endsWith(delimiter) === true;
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -61,6 +61,9 @@ describe("The delimiter of the key", () => {
     ["\\\\", "a\\b\\\\1", ["a\\b", "1"]],
     ["\\|", "a|b\\|1", ["a|b", "1"]],
     ["\\t", 'a\t"text"\nb\t{"c":""}', ["a", '"text"', "b", '{"c":""}']],
+    [",", 'a,5" disk\nb,"Hi" she said', ["a", '5" disk', "b", '"Hi" she said']],
+    [",", 'a,["5\\" disk,"]', ["a", '["5\\" disk,"]']],
+    [":", 'a:"open', ["a", '"open']],
   ])("%j splits %j into %j", async (keyDelimiter, input, expected) => {
     expect((await recordsIn(input, { keyDelimiter })).flat()).toEqual(expected);
   });
@@ -94,11 +97,25 @@ describe("A table of keys", () => {
     ["line 1 has no key", "o-1\\ttwo teas\n"],
     ["line 2 has a cell in quotes", 'a\t1\n"b"\t2\n'],
     ["line 1 has a cell in quotes", 'a\t"{""b"":1}"\n'],
+    ["line 2 has an open quote; --csv", 'a\t1\nb\t"ring\ntwice\tloudly"\n'],
+    ["line 1 has an open quote", 'a\t1\t"the ""big""\n'],
     ["end with \\r alone", TABLE.replaceAll("\n", "\r")],
     ["as in UTF-16", Buffer.from(TABLE, "utf16le")],
     ["becomes invalid", Buffer.from(`\uFEFF${TABLE}`, "utf16le").subarray(0, -1)],
   ])("is refused: %s", async (message, input) => {
     await expect(recordsIn(input, options)).rejects.toThrow(message);
+  });
+});
+
+describe("A last line without an end", () => {
+  it("is refused if the input may grow, unless it is JSON", async () => {
+    const mayGrow = true;
+    const json = new JsonRecords();
+
+    await expect(recordsIn("a\nhal", { mayGrow })).rejects.toThrow("line 2 has no end");
+    await expect(recordsIn("a\nhal", { mayGrow }, 64, NEWLINE)).rejects.toThrow("has no end");
+    expect(await recordsIn("a\n", { mayGrow })).toEqual([[undefined, "a"]]);
+    expect(await recordsIn('{"value":"a"}', { mayGrow, json })).toEqual([[undefined, "a"]]);
   });
 });
 

@@ -1,0 +1,96 @@
+import { Readable } from "node:stream";
+import { describe, expect, it } from "vitest";
+import { batchesOfLines } from "../../../src/cli/records/append-input.ts";
+import { type CsvOptions, CsvRows } from "../../../src/cli/records/csv-rows.ts";
+
+const CLEAN = 'id,note\no-1,"a, ""b"""\no-2,"ring\n\ntwice"\no-3,café\n';
+const ROWS = [
+  ["o-1", '{"id":"o-1","note":"a, \\"b\\""}'],
+  ["o-2", '{"id":"o-2","note":"ring\\n\\ntwice"}'],
+  ["o-3", '{"id":"o-3","note":"café"}'],
+];
+
+async function* rowsOf(chunks: Iterable<Buffer> | AsyncIterable<Buffer>, options: CsvOptions) {
+  const csv = await CsvRows.open(options);
+  for await (const batch of batchesOfLines(Readable.from(chunks), { csv })) {
+    yield* batch.map(({ key, value }) => [key?.toString(), value?.toString()]);
+  }
+}
+
+/** Reads an input that arrives in chunks of `size` bytes. */
+function rowsIn(input: string | Buffer, size = 1000, options: CsvOptions = { keyField: "id" }) {
+  const bytes = Buffer.from(input);
+  const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, at) =>
+    bytes.subarray(at * size, (at + 1) * size),
+  );
+  return Array.fromAsync(rowsOf(chunks, options));
+}
+
+const separatedBy = (text: string): string => CLEAN.replaceAll(/^(id|o-\d),/gm, `$1${text}`);
+
+describe("A CSV file", () => {
+  it.each<[string, string | Buffer]>([
+    ["nothing unusual", CLEAN],
+    ["no last line end", CLEAN.slice(0, -1)],
+    ["a byte order mark and CRLF", `\uFEFF${CLEAN.replaceAll("\n", "\r\n")}`],
+    ["UTF-16 and tabs", Buffer.from(`\uFEFF${separatedBy("\t")}`, "utf16le")],
+    ["semicolons", separatedBy(";")],
+    ["blanks around its commas", separatedBy(" , ")],
+    ["blank rows", `\n${CLEAN.replace("o-2", ",\n \no-2")}\n`],
+    ["a second header", CLEAN.replace("o-2", "id,note\no-2")],
+    ["an empty last column", CLEAN.replace("note", "note,").replace("café", "café,")],
+  ])("gives an object for each row if it has %s", async (_, input) => {
+    for (const size of [1, 7, 1000]) expect(await rowsIn(input, size)).toEqual(ROWS);
+  });
+
+  it.each<[string, string | Buffer]>([
+    ['line 1 has no column "id", only "Orders"', `Orders\n${CLEAN}`],
+    ['line 1 has the column "id" twice', "id,id\n"],
+    ["line 2, the header, has several separators", "\nid;price, net\n"],
+    ["line 1 ends with \\r alone", CLEAN.replace("\n", "\r")],
+    ["line 7 has a cell in column 3, which has no name in line 1", `${CLEAN}o-4,a,b\n`],
+    ['line 9 has no cell for "note"', `${separatedBy(", ")}\n \no-4\n`],
+    ['line 7 has no key: its "id" is empty', `${CLEAN},a\n`],
+    ["line 7 has a quote in the middle of a cell", `${CLEAN}o-4,5" disk\n`],
+    ["line 7 has a quote that is never closed", `${CLEAN}o-4,"a\no-5,b\n`],
+    ["line 6 is not UTF-8", Buffer.from(CLEAN, "latin1")],
+  ])("is refused: %s", async (message, input) => {
+    for (const size of [1, 1000]) await expect(rowsIn(input, size)).rejects.toThrow(message);
+  });
+
+  it("keeps the order of its columns and the blanks of its cells, and needs no key", async () => {
+    expect(await rowsIn("b;a, c;1;__proto__\n 007;;x;y\n", 1000, { separator: ";" })).toEqual([
+      [undefined, '{"b":" 007","a, c":"","1":"x","__proto__":"y"}'],
+    ]);
+  });
+
+  it("gives the rows before a bad line", async () => {
+    const rows = rowsOf([Buffer.from("id\na\né\n", "latin1")], {});
+
+    expect((await rows.next()).value).toEqual([undefined, '{"id":"a"}']);
+    await expect(rows.next()).rejects.toThrow("line 3 is not UTF-8");
+  });
+
+  it("gives a row of a pipe before the next one arrives", async () => {
+    const received = Promise.withResolvers<void>();
+    async function* pipe(): AsyncGenerator<Buffer> {
+      yield Buffer.from('id\n"a"\n');
+      await received.promise;
+    }
+
+    const rows = rowsOf(pipe(), {});
+    expect((await rows.next()).value).toEqual([undefined, '{"id":"a"}']);
+    received.resolve();
+    expect((await rows.next()).done).toBe(true);
+  });
+
+  it("is not read to its end after a quote that stays open", async () => {
+    function* endless(): Generator<Buffer> {
+      yield Buffer.from('id\n"');
+      for (;;) yield Buffer.from(`${"x".repeat(99)}\n`.repeat(2000));
+    }
+
+    const reading = Array.fromAsync(rowsOf(endless(), {}));
+    await expect(reading).rejects.toThrow("line 2 has a quote that is still open");
+  });
+});

@@ -1,11 +1,10 @@
-import { copyError, invalid, LogError } from "../../common/errors.ts";
+import { copyError, LogError } from "../../common/errors.ts";
 import { joinedWithin } from "../../common/job-error.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
-import { lostFields } from "../../input/place-fields.ts";
-import { kindOf } from "../shown-values.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import type { DeadLetters } from "./dead-letters.ts";
+import { resultsIn } from "../handler-results.ts";
 import { DecodedJob, type HeldJob, type Job } from "./job.ts";
 import { GiveUp, verdictOf } from "./job-verdicts.ts";
 import { inOwnContext } from "../own-context.ts";
@@ -23,7 +22,6 @@ interface RunnerSettings<V> extends Pick<WorkOptions, "onFailure" | "onNotice"> 
 }
 
 const NO_RESULTS = new Uint8Array(0);
-const RECORD_FIELDS: ReadonlySet<string> = new Set(["key", "value", "headers", "createTime"]);
 
 /** Runs the program's code for the jobs of one worker, and turns what it does into outcomes. */
 export class JobRunner<V> {
@@ -98,10 +96,10 @@ export class JobRunner<V> {
     // A handler should throw RetryLater or GiveUp. If it returns one, that is treated as a throw.
     if (verdictOf(returned) !== undefined) throw returned as Error;
 
-    if (!this.#settings.hasResults) {
-      if (!Array.isArray(returned) || returned.length === 0 || !returned.every(isRecord)) {
-        return NO_RESULTS;
-      }
+    const { hasResults } = this.#settings;
+    const results = resultsIn(returned, hasResults);
+    if (results.length === 0) return NO_RESULTS;
+    if (!hasResults) {
       // Another attempt would repeat the handler's effects, and end in the same way.
       throw new GiveUp(
         "the handler returned records, but the queue has no source: return nothing, or put the " +
@@ -109,16 +107,8 @@ export class JobRunner<V> {
       );
     }
 
-    if (!Array.isArray(returned)) {
-      throw invalid(
-        `the handler returned ${kindOf(returned)}, not an array of records`,
-        "return [{ key, value }] to append results, or return nothing",
-      );
-    }
-    if (returned.length === 0) return NO_RESULTS;
-
     try {
-      return encodeInputs(returned, this.#resultCodec);
+      return encodeInputs(results, this.#resultCodec);
     } catch (cause) {
       const error = LogError.from(cause);
       throw copyError(error, { message: `the results cannot be stored: ${error.message}`, cause });
@@ -129,14 +119,4 @@ export class JobRunner<V> {
     const { binding, mistakes } = this.#context;
     mistakes?.report(messageAbout(binding.nameInHints, "work()"), mistake, () => text);
   }
-}
-
-/**
- * A handler may return whatever its last call did. Rows and the entries of `Promise.allSettled` can
- * have a `value` too, but their other fields show that they are not records.
- */
-function isRecord(item: unknown): boolean {
-  const fields: object = Object(item);
-  const others = Object.keys(fields).filter((name) => !RECORD_FIELDS.has(name));
-  return "value" in fields && lostFields(others, false, undefined).length === 0;
 }

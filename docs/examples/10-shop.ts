@@ -1,4 +1,4 @@
-import { codecs, connect, LogError } from "balsa";
+import { codecs, connect } from "balsa";
 
 interface Order {
   readonly number: number;
@@ -35,19 +35,13 @@ async function writeBills(): Promise<void> {
   await using map = settings.view({ codec: codecs.text });
   await using billing = bills.group("billing", { source: "orders", codec: codecs.json<Order>() });
 
-  for await (const records of billing.batches()) {
+  // The returned bills and the position are stored in one write.
+  await billing.workBatches(async (records) => {
     const percent = Number((await map.get("tax-percent")) ?? 0);
-    const results = records.flatMap(({ key, value: order }) => {
+    return records.flatMap(({ key, value: order }) => {
       if (order === null) return [];
       const cents = Math.round(order.cents * (1 + percent / 100));
       return { key, value: { number: order.number, cents } };
     });
-
-    try {
-      await billing.append(results, { commit: records }); // the bills and the position, or neither
-    } catch (err) {
-      // Another copy has taken over, and gets these orders. The loop waits for its turn.
-      if (!(err instanceof LogError) || err.code !== "PRODUCER_FENCED") throw err;
-    }
-  }
+  });
 }

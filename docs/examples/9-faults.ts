@@ -19,11 +19,9 @@ async function commitFirst(client: Client, ship: Ship): Promise<void> {
   }
 }
 
-// Right: the group commits what the loop has finished. After a crash an order may come twice.
+// Right: the group commits what the handler has finished. After a crash an order may come twice.
 async function workFirst(client: Client, ship: Ship): Promise<void> {
-  for await (const record of client.group("shipping", { codec: codecs.text })) {
-    await ship(String(record.value));
-  }
+  await client.group("shipping", { codec: codecs.text }).work(({ value }) => ship(String(value)));
 }
 
 /** Runs the consumer under random faults, and returns the orders that it never shipped. */

@@ -44,7 +44,11 @@ export async function runLoad(client: Client, signal: AbortSignal): Promise<numb
 
   async function copy(): Promise<void> {
     const producer = state.producer();
-    const group = events.group("copy", { codec: codecs.text, signal: consumers.signal });
+    const group = events.group("copy", {
+      codec: codecs.text,
+      signal: consumers.signal,
+      autoCommit: true,
+    });
     for await (const batch of group.batches()) {
       await producer.appendBatch(batch.map(({ key, value }) => ({ key, value })));
       for (const { offset, value } of batch) {

@@ -74,12 +74,13 @@ async function groupCommit(rig: Rig): Promise<Round> {
   const { signal } = rig;
   const producer = client.producer();
   const batch = Array.from({ length: 100 }, (_, at) => ({ key: `k${at}`, value: "v" }));
-  const group = client.group("soak", { signal });
+  const group = client.group("soak", { signal, autoCommit: true });
   const records = group[Symbol.asyncIterator]();
   return async (round) => {
     if (round % batch.length === 0) await producer.appendBatch(batch);
     await group.commit(await next(records), { signal });
-    if (round === 0) void client.group("soak", { signal })[Symbol.asyncIterator]().next();
+    if (round === 0)
+      void client.group("soak", { signal, autoCommit: true })[Symbol.asyncIterator]().next();
   };
 }
 
@@ -108,7 +109,7 @@ async function heartbeats(rig: Rig): Promise<Round> {
   const scheduler = new Metronome(MEMBER_HEARTBEAT_MS);
   const background = new Metronome(MEMBERS_EVERY_MS);
   const idle = await clientWith(rig, endpoint, { scheduler, background });
-  await next(idle.group("soak")[Symbol.asyncIterator]());
+  await next(idle.group("soak", { autoCommit: true })[Symbol.asyncIterator]());
   return async () => {
     await background.tick();
     await scheduler.tick();

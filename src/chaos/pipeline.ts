@@ -144,7 +144,7 @@ async function writeJobs(name: string, run: Run): Promise<void> {
 async function consume(results: Map<number, ChaosAppend>, run: Run): Promise<void> {
   const { history, log, signal } = run;
   const options = { source: JOBS_LOG, codec: codecs.text, leaseMs: LEASE_MS, signal };
-  const group = log.group(GROUP, options);
+  const group = log.group(GROUP, { ...options, autoCommit: true });
   for await (const batch of group.batches()) {
     const operations = batch.map(({ offset, value }) => {
       const operation = results.get(offset) ?? history.begin(GROUP, offset, 1, offset);

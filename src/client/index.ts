@@ -30,10 +30,13 @@ export type { Logs, CreateLogOptions, LogInfo, LogOptions } from "./admin/logs.t
 export { type ClientOptions, connect } from "./client.ts";
 export type { DelayOptions } from "./producer/delays.ts";
 export type {
+  AutoCommit,
+  Group,
   GroupAppendOptions,
   GroupConsumer,
   GroupOptions,
-} from "./groups/group.ts";
+  GroupWorkOptions,
+} from "./groups/group-api.ts";
 export type { Job, JobFailure } from "./queues/job.ts";
 export { GiveUp, RetryLater } from "./queues/job-verdicts.ts";
 export type { AppendOptions, Producer } from "./producer/producer.ts";

@@ -12,7 +12,14 @@ import {
 } from "./connection/calls.ts";
 import type { LeaderInfo } from "./connection/endpoints.ts";
 import { warnOfFurtherPartitions } from "./topics/further-partitions.ts";
-import { GROUP_OPTIONS, type GroupConsumer, type GroupOptions, LogGroup } from "./groups/group.ts";
+import { LogGroup } from "./groups/group.ts";
+import {
+  type AutoCommit,
+  type Group,
+  GROUP_OPTIONS,
+  type GroupConsumer,
+  type GroupOptions,
+} from "./groups/group-api.ts";
 import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
 import type { AnyNames } from "./usage-warnings.ts";
 import { LogProducer, type Producer, type Writer, type WriterOwner } from "./producer/producer.ts";
@@ -51,8 +58,13 @@ export interface Log {
   tail<V = Uint8Array>(options?: TailOptions<V>): Tail<V>;
   /** Returns the log as a key-value map. The log needs compaction, or `key.index`. */
   view<V = Uint8Array>(options?: ViewOptions<V>): View<V>;
-  /** Returns a member of a consumer group, whose position the log stores. */
-  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V>;
+  /** Returns a member of a consumer group, which a loop can read. */
+  group<V = Uint8Array>(
+    name: string,
+    options: GroupOptions<V> & { readonly autoCommit: AutoCommit },
+  ): GroupConsumer<V>;
+  /** Returns a member of a consumer group, whose position the log stores. Call its `work`. */
+  group<V = Uint8Array>(name: string, options?: GroupOptions<V>): Group<V>;
   /** Returns a work queue. The log stores the state of the queue, and its results. */
   queue<V = Uint8Array>(name: string, options?: QueueOptions<V>): Queue<V>;
   /** Returns the start and the end of the log, as confirmed by a majority. */
@@ -138,8 +150,12 @@ export class LogHandle implements Log {
     refuseMisspeltSource(options);
     refuseMissingKey(options);
     this.#check("group()", options, GROUP_OPTIONS);
-    const group: LogGroup<V> = new LogGroup<V>(this.#context, name, options, () =>
-      this.#writers.release(group),
+    const group: LogGroup<V> = new LogGroup<V>(
+      this.#context,
+      name,
+      options,
+      this.#writers.workers,
+      () => this.#writers.release(group),
     );
     this.#writers.hold(group);
     return group;

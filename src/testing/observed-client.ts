@@ -18,8 +18,8 @@ export interface CallWatcher {
   /** If this returns a promise, the call is not made, and its caller gets that promise. */
   intercept?(call: ClientCall): Promise<never> | undefined;
   /**
-   * Wraps the job handler that a test passes to a queue's `work`. The worker then calls the
-   * returned wrapper instead.
+   * Wraps the handler that a test passes to the `work` of a queue or a group. The worker then calls
+   * the returned wrapper instead.
    */
   wrapHandler?(what: string, handler: unknown): unknown;
 }
@@ -54,7 +54,7 @@ export function withTime<T extends object>(time: CallWatcher, path: string, obje
 
       return (...args: unknown[]) => {
         if (time.hasEnded && CLOSING.has(key)) return Promise.resolve({ done: true });
-        if (key === "work" && time.wrapHandler !== undefined) {
+        if ((key === "work" || key === "workBatches") && time.wrapHandler !== undefined) {
           args[0] = time.wrapHandler(`the handler of ${what}()`, args[0]);
         }
 

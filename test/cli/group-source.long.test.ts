@@ -46,7 +46,9 @@ async function group(...words: readonly string[]): Promise<string> {
 
 async function billOne(token: string): Promise<void> {
   await using client = await connect({ endpoints: node.address, token });
-  await using billing = client.log("bills").group("billing", { source: "orders" });
+  await using billing = client
+    .log("bills")
+    .group("billing", { source: "orders", autoCommit: true });
   for await (const order of billing) return void (await billing.append([order], { commit: order }));
 }
 

@@ -309,7 +309,7 @@ it("An auditor reads a log and its groups, and changes nothing", async () => {
   expect((await web.admin.names()).groups).toEqual([]);
   for (const call of [
     () => web.admin.seekGroup("billing", "end"),
-    () => web.group("billing")[Symbol.asyncIterator]().next(),
+    () => web.group("billing", { autoCommit: true })[Symbol.asyncIterator]().next(),
     () => web.producer().append({ value: "x" }),
     () => auditor.log("bills").offsets(),
   ]) {

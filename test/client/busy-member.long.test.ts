@@ -22,7 +22,10 @@ afterAll(async () => {
 /** Runs two members with default options to the end of the log; returns the offsets they got. */
 async function handled(name: string, blockedMs: (offset: number) => number): Promise<number[]> {
   const offsets: number[] = [];
-  const members = [client.group(name), client.group(name)];
+  const members = [
+    client.group(name, { autoCommit: true }),
+    client.group(name, { autoCommit: true }),
+  ];
   const loops = members.map(async (member) => {
     for await (const { offset } of member) {
       offsets.push(offset);

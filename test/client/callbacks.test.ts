@@ -47,7 +47,10 @@ describe("A callback that fails", () => {
     for (const node of cluster.nodes) node.logStartOffset = 1;
     const onSkipped = rejecting("no pager");
     const options = { from: { offset: 0 }, onTrimmed: "skip-to-start", onSkipped } as const;
-    const records = kind === "tail" ? client.tail(options) : client.group("billing", options);
+    const records =
+      kind === "tail"
+        ? client.tail(options)
+        : client.group("billing", { ...options, autoCommit: true });
     await survive(() => expect(records[Symbol.asyncIterator]().next()).rejects.toThrow("no pager"));
   });
 

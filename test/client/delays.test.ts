@@ -112,7 +112,7 @@ describe("A delayed append", () => {
     const again = { value: "b", headers: { [RUN_AT_HEADER]: "5" } };
     await log.producer().appendBatch(["a", again], { runAt });
     await log.view().put("k", Buffer.from("c"), { runAt });
-    const group = log.group("g", { from: "start" });
+    const group = log.group("g", { from: "start", autoCommit: true });
     for await (const commit of group) {
       const late = group.append([{ value: "late" }], { commit, delayMs: 2 * DAY_MS });
       await expect(late).rejects.toThrow("retention.ms");
@@ -166,7 +166,7 @@ describe("A producer with a wrong clock", () => {
 
     const [producer, delayMs, startMs] = [client.producer(), 180_000, rightMs()];
     const runAt = Math.ceil(program.clock.wallMs() + 600_000);
-    const group = client.group("g", { from: "start" });
+    const group = client.group("g", { from: "start", autoCommit: true });
 
     const run = async () => {
       await producer.append("asks", { delayMs });

@@ -9,8 +9,8 @@ const ENDLESS: Record<string, (client: Client) => AsyncIterable<unknown>> = {
   tail: (client) => client.tail(),
   "tail.batches": (client) => client.tail({ key: "a" }).batches(),
   watch: (client) => client.view().watch({ from: 0 }),
-  group: (client) => client.group("g"),
-  "group.batches": (client) => client.group("g").batches(),
+  group: (client) => client.group("g", { autoCommit: true }),
+  "group.batches": (client) => client.group("g", { autoCommit: true }).batches(),
 };
 const ALL: typeof ENDLESS = { ...ENDLESS, entries: (client) => client.view().entries() };
 
@@ -66,8 +66,8 @@ describe.each(["return", "throw"])("An iterator's %s()", (method) => {
 
   it("ends the loop of a member that waits for its turn", async () => {
     const { client, interrupt } = await start();
-    await iteratorOf(client.group("g")).next();
-    expect(await interrupt(iteratorOf(client.group("g")))).toEqual(DONE);
+    await iteratorOf(client.group("g", { autoCommit: true })).next();
+    expect(await interrupt(iteratorOf(client.group("g", { autoCommit: true })))).toEqual(DONE);
   });
 
   it.each(["tail", "group"])("leaves other loops over the same %s alone", async (kind) => {

@@ -16,7 +16,8 @@ async function start(options: GroupOptions<string> = {}) {
   const cluster = await createTestCluster(3, { seed: 1 });
   const client = await cluster.connect();
   await client.producer().appendBatch(VALUES.map((value) => ({ key: "in", value })));
-  const join = (by = client) => by.group("g", { codec: codecs.text, keyPrefix: "in", ...options });
+  const join = (by = client) =>
+    by.group("g", { codec: codecs.text, keyPrefix: "in", autoCommit: true, ...options });
   const group = join();
   /** Leaves the loop in its first iteration. */
   const take = async (maxRecords: number, from = group) => {

@@ -51,7 +51,8 @@ describe("The active member", () => {
     const readers: string[] = [];
     const member = (name: string) =>
       cluster.start(name, async (client) => {
-        for await (const _ of client.group("g", { leaseMs: 60_000 })) readers.push(name);
+        for await (const _ of client.group("g", { leaseMs: 60_000, autoCommit: true }))
+          readers.push(name);
       }) as Program<void>;
 
     const active = member("active");
@@ -205,7 +206,9 @@ describe("A group's loop that has fetched records", () => {
   ] as const)("waits for a leader as its options say: %j", async ({ gets, outageMs, retry }) => {
     await using cluster = await createTestCluster(1, { seed: 1 });
     await (await cluster.connect()).producer().appendBatch([{ value: "a" }, { value: "b" }]);
-    const loop = (await cluster.connect({ retry })).group("g")[Symbol.asyncIterator]();
+    const loop = (await cluster.connect({ retry }))
+      .group("g", { autoCommit: true })
+      [Symbol.asyncIterator]();
     await loop.next();
     cluster.kill("n1");
     // The member needs this time to notice that its leader is silent.

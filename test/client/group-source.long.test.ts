@@ -13,7 +13,7 @@ async function start() {
   const [orders, bills] = [client.log("orders"), client.log("bills")];
   await orders.producer().appendBatch(ORDERS);
   const join = (options: GroupOptions<string> = {}) =>
-    bills.group("billing", { source: "orders", codec: codecs.text, ...options });
+    bills.group("billing", { source: "orders", codec: codecs.text, autoCommit: true, ...options });
   const listed = async () => (await bills.admin.names()).groups;
   return { bills, client, cluster, join, listed, orders };
 }
@@ -88,7 +88,11 @@ describe("A group with a source", () => {
     const { client, join } = await start();
     await client.producer().append("default");
     expect(await firstValue(join({ source: "default" }))).toBe("default");
-    expect(await firstValue(client.group("g", { source: "orders", codec: codecs.text }))).toBe("0");
+    expect(
+      await firstValue(
+        client.group("g", { source: "orders", codec: codecs.text, autoCommit: true }),
+      ),
+    ).toBe("0");
   });
 
   it("refuses members and seeks that name a different or unknown source", async () => {

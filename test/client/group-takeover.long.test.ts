@@ -13,15 +13,17 @@ function outputTo(handle: Parameters<Loop>[1]): RecordOutput {
 
 const LOOPS = {
   async records(log, handle) {
-    for await (const { offset } of log.group("g")) await handle(offset);
+    for await (const { offset } of log.group("g", { autoCommit: true })) await handle(offset);
   },
   async batches(log, handle) {
-    for await (const records of log.group("g").batches({ maxRecords: 3 })) {
+    for await (const records of log.group("g", { autoCommit: true }).batches({ maxRecords: 3 })) {
       for (const { offset } of records) await handle(offset);
     }
   },
   async onUndecodable(log, handle) {
     const group = log.group("g", {
+      autoCommit: true,
+      autoCommit: true,
       codec: codecs.json(),
       onUndecodable: ({ offset }) => handle(offset),
     });
@@ -119,7 +121,11 @@ describe('A new group with from: "end"', () => {
     // The entry that creates the group waits behind this write, so it reaches no disk.
     const appending = orders.producer().append({ key: "k", value: "v" });
     await simulation.runFor(50);
-    const first = client.log("orders").group("g", { from: "end" })[Symbol.asyncIterator]().next();
+    const first = client
+      .log("orders")
+      .group("g", { from: "end", autoCommit: true })
+      [Symbol.asyncIterator]()
+      .next();
     await simulation.runFor(11_000);
     host.link.isCut = () => true;
     repairs.push(...simulation.hosts.map((node) => killed(simulation, node)));

@@ -238,7 +238,11 @@ describe("A group", () => {
 
   it("appends objects with its own codec, and strings as they are", async () => {
     await append('{"n":1}');
-    const group = client.group("codec", { codec: codecs.json<object>(), from: { offset: from } });
+    const group = client.group("codec", {
+      codec: codecs.json<object>(),
+      from: { offset: from },
+      autoCommit: true,
+    });
     for await (const record of group) {
       await group.append([{ value: { n: 2 } }, { value: "text" }], { commit: record });
       break;

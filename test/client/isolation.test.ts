@@ -40,7 +40,7 @@ async function resultsOf(client: Client, name: string) {
   const leaders: unknown[] = [];
   client.on("leader", (one) => leaders.push(one)).on("leader", (one) => leaders.push(one));
   await using producer = client.producer();
-  await using group = client.group(name);
+  await using group = client.group(name, { autoCommit: true });
   await using view = client.view();
   const appends = [1, 2].map((at) => producer.append({ key: `${name}${at}`, value: "v" }));
 

@@ -180,7 +180,12 @@ const LOGS: Record<keyof Logs, Prepare> = {
 /** Starts a member whose loop has received the first two of the records "given", "b" and "c". */
 async function startMember({ key, log, offset, orders }: LimitedSetting) {
   await orders.producer().appendBatch(["b", "c"].map((value) => ({ key, value })));
-  const group: GroupConsumer<string> = log.group(key, { codec, key, from: { offset } });
+  const group: GroupConsumer<string> = log.group(key, {
+    codec,
+    key,
+    from: { offset },
+    autoCommit: true,
+  });
   const loop = group[Symbol.asyncIterator]();
   const next = async () => (await loop.next()).value as LogRecord<string>;
   const [first, second] = [await next(), await next()];

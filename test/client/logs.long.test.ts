@@ -211,7 +211,7 @@ describe("A named log", () => {
         }
       });
     read("tail", (log) => log.tail());
-    read("group", (log) => log.group("billing"));
+    read("group", (log) => log.group("billing", { autoCommit: true }));
     await cluster.until(() => ends.length === 2);
 
     await client.logs.delete("orders");

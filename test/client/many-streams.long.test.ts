@@ -14,7 +14,7 @@ describe("one client", () => {
     await using cluster = await startFakeCluster(1);
     await using client = await connect({ endpoints: cluster.addresses, retry: LONG_RETRY });
     await client.producer().append({ value: "a" });
-    const groups = times(600, (at) => client.group(`group-${at}`));
+    const groups = times(600, (at) => client.group(`group-${at}`, { autoCommit: true }));
     for (const { value } of await Promise.all(groups.map(first))) expect(value.offset).toBe(0);
     expect(await client.producer().append({ value: "b" })).toMatchObject({ offset: 1 });
     expect(await client.offsets()).toMatchObject({ highWatermark: 2 });
@@ -40,7 +40,9 @@ describe("one client", () => {
       message: expect.stringContaining("this client has 6144 streams"),
     };
     await expect(first(client.tail({ from }))).rejects.toMatchObject(refusal);
-    await expect(first(client.group("one-more"))).rejects.toMatchObject(refusal);
+    await expect(first(client.group("one-more", { autoCommit: true }))).rejects.toMatchObject(
+      refusal,
+    );
     const refused = client.producer();
     await expect(refused.append({ value: "b" })).rejects.toMatchObject({
       ...refusal,

@@ -104,7 +104,7 @@ export const PUBLIC_CALLS: Readonly<Record<string, PublicCall>> = {
   },
   group: {
     async run({ key, log, offset }) {
-      await using group = log.group(key, { codec, from: { offset } });
+      await using group = log.group(key, { codec, from: { offset }, autoCommit: true });
       for await (const record of group) {
         if (record.value === "given++") break;
         await group.append([{ key, value: `${record.value}+` }], { commit: record });

@@ -150,7 +150,7 @@ describe("Retention beside a queue", () => {
         expect(await bills.admin.describeQueue(name)).toMatchObject({ trimmed: 0 });
         await bills.admin.deleteQueue(name);
       } else {
-        const group = bills.group(name, { source: "orders" });
+        const group = bills.group(name, { source: "orders", autoCommit: true });
         for await (const { offset } of group) {
           expect((await orders.offsets()).logStartOffset).toBeLessThanOrEqual(offset);
           break;

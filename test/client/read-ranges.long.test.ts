@@ -67,7 +67,7 @@ describe("A time more than a minute ahead", () => {
     const { client, startMs } = await start();
     const from = { timestamp: startMs + 60 * MINUTE_MS };
     for (const call of [
-      () => client.group("g", { from })[Symbol.asyncIterator]().next(),
+      () => client.group("g", { from, autoCommit: true })[Symbol.asyncIterator]().next(),
       () => client.group("g").seek(from),
       () => client.admin.seekGroup("g", from),
       () => client.queue("q", { from }).work(() => {}),
@@ -121,7 +121,7 @@ describe("The newest records", () => {
     await producer.appendBatch([..."bcdddd"].map((key) => ({ key, value: key })));
     await client.admin.triggerSnapshot();
     const firstOf = async (name: string, filter: object) => {
-      await using group = client.group(name, { ...filter, from: { last: 2 } });
+      await using group = client.group(name, { ...filter, from: { last: 2 }, autoCommit: true });
       for await (const { key } of group) return key;
       return undefined;
     };

@@ -10,7 +10,10 @@ describe("requireKey and requireValue", () => {
     await client.producer({ codec }).append({ key: "a", value: { drink: "tea" } });
     const seen: [key: string, drink: string][] = [];
 
-    for (const records of [client.tail({ codec }), client.group("g", { codec })]) {
+    for (const records of [
+      client.tail({ codec }),
+      client.group("g", { codec, autoCommit: true }),
+    ]) {
       for await (const record of records) {
         seen.push([requireKey(record), requireValue(record).drink]);
         break;

@@ -274,7 +274,9 @@ describe("The option key", () => {
 
   it("makes a group deliver only that key, and a view watch only that key", async () => {
     const client = await filled();
-    expect(await first(client.group("g", { key: "o-2" }))).toMatchObject({ offset: 6 });
+    expect(await first(client.group("g", { key: "o-2", autoCommit: true }))).toMatchObject({
+      offset: 6,
+    });
     expect(await first(client.view().watch({ key: "o-10", from: 0 }))).toMatchObject({ offset: 1 });
   });
 

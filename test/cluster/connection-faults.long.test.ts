@@ -139,7 +139,7 @@ async function work(client: Client, key: string, signal?: AbortSignal): Promise<
   const options = { from: { offset: first.offset }, keyPrefix: key, codec: codecs.text, signal };
   const read: unknown[] = [];
   for await (const { value } of client.tail({ ...options, to: "end" })) read.push(value);
-  await using group = client.group(key, options);
+  await using group = client.group(key, { ...options, autoCommit: true });
   for await (const { value } of group) if (value === "c") break;
   return read;
 }

@@ -200,7 +200,7 @@ describe("a program on three nodes", () => {
     const decoder = new TextDecoder() as unknown as typeof codecs.text;
     await client.producer({ codec: encoder }).append({ value: "a" });
     expect(await valuesOf(client, decoder)).toEqual(["a"]);
-    const group = client.group("readers", { from: "start", codec: decoder });
+    const group = client.group("readers", { from: "start", codec: decoder, autoCommit: true });
     expect((await group[Symbol.asyncIterator]().next()).value).toMatchObject({ value: "a" });
   });
 

@@ -275,7 +275,7 @@ it("warns a group once if its right inspect keeps retention from deleting", asyn
   onTestFinished(() => emitted.mockRestore());
   const warningsAfter = async (token: string, name: string, source: string) => {
     await using client = await connectWith(token);
-    await using group = client.log("bills").group(name, { source });
+    await using group = client.log("bills").group(name, { source, autoCommit: true });
     await group[Symbol.asyncIterator]().next();
     return emitted.mock.calls.map(([text]) => text);
   };

@@ -168,7 +168,7 @@ describe("The shop", () => {
     const again = Array.from({ length: ORDERS / 2 }, () => "new");
     for (const batch of [again, again]) await client.log("orders").producer().appendBatch(batch);
     const firstOffset = async () => {
-      await using billing = bills.group("billing", { source: "orders" });
+      await using billing = bills.group("billing", { source: "orders", autoCommit: true });
       for await (const { offset } of billing) return offset;
       return undefined;
     };

@@ -86,7 +86,7 @@ describe.concurrent("Over a link of 1 Mbit/s", () => {
     const active = far.group("g", { autoCommit: false });
     const { value: record } = await active[Symbol.asyncIterator]().next();
     if (record === undefined) throw new Error("the group has ended");
-    const takeover = near.group("g")[Symbol.asyncIterator]().next();
+    const takeover = near.group("g", { autoCommit: true })[Symbol.asyncIterator]().next();
     takeover.catch(() => undefined);
     const acks = await active.append([{ value }], { commit: record });
     expect(acks).toMatchObject([{ offset: 1 }]);

@@ -194,13 +194,15 @@ async function goesOn(
   expect(ack.offset).toBe(highWatermark);
 
   if (has(release, "names")) {
-    await using billing = client.group("billing");
+    await using billing = client.group("billing", { autoCommit: true });
     const records = await recordsOf(client, present);
     const next = records.find(({ offset }) => offset >= GROUP_POSITION);
     expect(await firstOffsetOf(billing)).toBe(next?.offset);
   }
   if (has(release, "logs")) {
-    await using invoicing = client.log("bills").group("invoicing", { source: "orders" });
+    await using invoicing = client
+      .log("bills")
+      .group("invoicing", { source: "orders", autoCommit: true });
     expect(await firstOffsetOf(invoicing)).toBe(BILLED);
   }
 

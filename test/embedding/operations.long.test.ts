@@ -86,7 +86,7 @@ describe("a node inside a program", () => {
     await copy.producer().append(piece);
     const queue = client.queue("jobs", { source: "copy" });
     await expect(queue.work(() => [piece])).rejects.toMatchObject(refused);
-    const group = client.group("copier", { source: "copy" });
+    const group = client.group("copier", { source: "copy", autoCommit: true });
     for await (const commit of group.batches()) {
       await expect(group.append([piece], { commit })).rejects.toMatchObject(refused);
       break;

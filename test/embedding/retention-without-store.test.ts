@@ -132,9 +132,13 @@ describe.each([
       .producer()
       .append({ value: "new" })
       .then(({ offset }) => ({ offset }));
-    await log.group("first", { from })[Symbol.asyncIterator]().next();
+    await log.group("first", { from, autoCommit: true })[Symbol.asyncIterator]().next();
 
-    const group = (await log.logs.create("results")).group("second", { source: "default", from });
+    const group = (await log.logs.create("results")).group("second", {
+      source: "default",
+      from,
+      autoCommit: true,
+    });
 
     expect((await group[Symbol.asyncIterator]().next()).value).toMatchObject(from);
   });

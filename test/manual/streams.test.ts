@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { createServer, get, type IncomingMessage, type ServerResponse } from "node:http";
 import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
+import { Writable } from "node:stream";
 import { compileFunction } from "node:vm";
 import { transformSync } from "esbuild";
 import { describe, expect, it, vi } from "vitest";
@@ -13,7 +14,7 @@ import { blocksOf } from "./pages.ts";
 
 interface Examples {
   readonly sendEvents: (log: balsa.Log, key: string, response: ServerResponse) => Promise<void>;
-  readonly archive: (log: balsa.Log, save: (record: balsa.LogRecord) => unknown) => Promise<void>;
+  readonly archive: (log: balsa.Log, sink: Writable) => Promise<void>;
 }
 
 /** Runs a module of the guide in this process, and returns its exports. */
@@ -68,9 +69,14 @@ describe("The guide to streams", () => {
     const saved: string[] = [];
 
     for (const failing of [20, 49]) {
-      const save = async ({ offset }: balsa.LogRecord) =>
-        offset === failing ? Promise.reject(new Error("disk full")) : saved.push(String(offset));
-      await expect(archive(client, save)).rejects.toThrow("disk full");
+      const sink = new Writable({
+        objectMode: true,
+        write({ offset }: balsa.LogRecord, _encoding, done) {
+          if (offset !== failing) saved.push(String(offset));
+          done(offset === failing ? new Error("disk full") : null);
+        },
+      });
+      await expect(archive(client, sink)).rejects.toThrow("disk full");
       expect(saved).toEqual(numbered(failing));
     }
   });

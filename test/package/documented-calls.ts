@@ -16,7 +16,7 @@ export async function connectWithIdentity(): Promise<void> {
 
 export async function appendToGroup(client: Client): Promise<void> {
   const codec = codecs.json<Order>();
-  const group = client.group("billing", { codec });
+  const group = client.group("billing", { codec, autoCommit: true });
   for await (const commit of group) {
     await group.append(["bill", Buffer.from("bill"), { value: { total: 1 } }], { commit });
     await group.append(["bill"], { commit, codec: codecs.text });

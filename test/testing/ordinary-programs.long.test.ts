@@ -21,7 +21,7 @@ async function handleOrder(cluster: TestCluster, work: (client: Client) => unkno
   let isDone = false;
   await cluster.append("order");
   cluster.start("app", async (client) => {
-    for await (const _ of client.group("g")) {
+    for await (const _ of client.group("g", { autoCommit: true })) {
       await work(client);
       isDone = true;
     }
@@ -34,7 +34,7 @@ async function holdSeat(cluster: TestCluster, seat: { isHeld: boolean }): Promis
   let expiresMs = Infinity;
   await cluster.append("order");
   cluster.start("app", async (client) => {
-    for await (const _ of client.group("g")) {
+    for await (const _ of client.group("g", { autoCommit: true })) {
       expiresMs = cluster.nowMs + 10_000;
       seat.isHeld = true;
     }
@@ -106,7 +106,7 @@ describe("An explored test", () => {
     "sleeps while a group appends and commits in the background": async (cluster) => {
       await cluster.append("order");
       cluster.start("app", async (client) => {
-        const group = client.group("g");
+        const group = client.group("g", { autoCommit: true });
         for await (const order of group) {
           if (order.offset === 0) void group.append(["bill"], { commit: order }).catch(ignore);
         }
@@ -161,7 +161,7 @@ describe("An explored test", () => {
       const seen: number[] = [];
       for (const value of ["a", "b"]) await cluster.append(value);
       cluster.start("app", async (client) => {
-        for await (const { offset } of client.group("g")) {
+        for await (const { offset } of client.group("g", { autoCommit: true })) {
           await cluster.sleep(10);
           seen.push(offset);
         }

@@ -32,7 +32,10 @@ describe("A client of a test cluster", () => {
     const cluster = await createTestCluster(3, { seed: 1 });
     await using reader = await cluster.connect();
     await using writer = await cluster.connect();
-    const loops = [valuesOf(reader.group("g", text), 2), valuesOf(reader.tail(text), 2)];
+    const loops = [
+      valuesOf(reader.group("g", { ...text, autoCommit: true }), 2),
+      valuesOf(reader.tail(text), 2),
+    ];
     const producer = writer.producer({ name: "p" });
     expect(await producer.lastSequence).toBeUndefined();
     await producer.append({ value: "a" });
@@ -62,7 +65,7 @@ describe("A client of a test cluster", () => {
 
   it("lets no time pass between calls, although streams and programs are open", async () => {
     const cluster = await createTestCluster(1, { seed: 1 });
-    cluster.start("reader", (client) => valuesOf(client.group("g", text)));
+    cluster.start("reader", (client) => valuesOf(client.group("g", { ...text, autoCommit: true })));
     cluster.startFaults();
     await (await cluster.connect()).producer().append({ value: "a" });
     const { nowMs } = cluster;
@@ -167,7 +170,7 @@ describe("A program in a test cluster", () => {
 
     const program = cluster.start("worker", async (client) => {
       try {
-        for await (const { value } of client.group("g", text)) {
+        for await (const { value } of client.group("g", { ...text, autoCommit: true })) {
           steps.push(`got ${value}`);
           await cluster.sleep(500);
           return value;
@@ -193,13 +196,15 @@ describe("A program in a test cluster", () => {
     await cluster.append({ value: "a" });
     let isActive = false;
     const first = cluster.start("first", async () => {
-      for await (const _ of (await cluster.connect()).group("g")) {
+      for await (const _ of (await cluster.connect()).group("g", { autoCommit: true })) {
         isActive = true;
         await cluster.sleep(Infinity);
       }
     });
     await cluster.until(() => isActive);
-    const second = cluster.start("second", (client) => valuesOf(client.group("g", text), 1));
+    const second = cluster.start("second", (client) =>
+      valuesOf(client.group("g", { ...text, autoCommit: true }), 1),
+    );
     first.crash();
     expect(await second.done).toEqual(["a"]);
   });
@@ -307,7 +312,7 @@ describe("A process with a test cluster", () => {
   it("exits without a warning even if clients, programs and faults remain", async () => {
     const output = await runScript(`
       const cluster = await createTestCluster(3, { seed: 1 });
-      cluster.start("reader", async (client) => { for await (const _ of client.group("g")); });
+      cluster.start("reader", async (client) => { for await (const _ of client.group("g", { autoCommit: true })); });
       const client = await cluster.connect();
       await Promise.all(Array.from({ length: 20 }, () => client.offsets()));
       cluster.startFaults();

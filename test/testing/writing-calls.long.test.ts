@@ -16,7 +16,7 @@ const HANDLES: Record<string, (client: Client) => object> = {
 
 /** Every other method counts as a write, so a new one cannot be forgotten. */
 const NO_WRITES = `constructor close flush drain sinceCongested get entry entries watch ready
-  batches work status settings members names segments snapshots queues describeQueue list describe
+  batches work workBatches status settings members names segments snapshots queues describeQueue list describe
   differsFromLastBatch parts learnSegmentRoom`;
 
 function writesOf(handle: object): readonly string[] {
@@ -64,7 +64,7 @@ describe("A writing call of the client", () => {
       async (cluster) => {
         await cluster.append("order");
         cluster.start("app", async (client) => {
-          for await (const { offset } of client.group("g")) {
+          for await (const { offset } of client.group("g", { autoCommit: true })) {
             if (offset === 0) void client.view().put("state", Buffer.from("paid"));
           }
         });

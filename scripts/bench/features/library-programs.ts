@@ -77,7 +77,7 @@ export const exportAll: Program = withLog((log) => async () => {
 });
 
 export const group: Program = withLog((log, { size }) => async () => {
-  await using member = log.group("bench");
+  await using member = log.group("bench", { autoCommit: true });
   for await (const records of member.batches()) {
     printRecords(records);
     if (records.at(-1)?.offset === size - 1) return;

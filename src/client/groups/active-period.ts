@@ -1,8 +1,9 @@
-import { invalid, LogError } from "../../common/errors.ts";
+import { copyError, invalid, LogError } from "../../common/errors.ts";
 import type { Scope } from "../../common/scope.ts";
 import { kindOf } from "../shown-values.ts";
 import type { LogRecord } from "../record.ts";
 import type { TailIterator } from "../reading/tail.ts";
+import type { HandlerPool } from "./handler-pool.ts";
 
 /** What a loop has received: a record, or all or part of an array from `batches()`. */
 export type Processed<V = unknown> = LogRecord<V> | readonly LogRecord<V>[];
@@ -17,6 +18,12 @@ export interface ActivePeriod<V> {
   readonly began: number;
   /** The offset after the last record that the program has received. */
   delivered: number;
+  /** What the program has received last. */
+  held?: Processed | undefined;
+  /** The program has committed or skipped all records before this offset. */
+  passed?: number | undefined;
+  /** The handlers of `work`. A record that the loop has finished may still be with them. */
+  pool?: HandlerPool | undefined;
   /** The loop has finished or filtered out all records before this offset. */
   finished: number;
   /** The position that the last append committed. */
@@ -25,6 +32,8 @@ export interface ActivePeriod<V> {
   givenUp?: number | undefined;
   /** The ascending positions of appends that were not sent, because an earlier one had failed. */
   unsent?: readonly number[] | undefined;
+  /** An append that was refused. Nothing passes its records until the program has settled them. */
+  refused?: { readonly next: number; readonly error: LogError } | undefined;
 }
 
 /** A range of records: the offset of the first, and the offset after the last. */
@@ -41,7 +50,13 @@ export function deliver(turn: ActivePeriod<unknown>, records: Processed): number
   const { first, next } = offsetsOf(records);
   turn.finished = first;
   turn.delivered = next;
+  turn.held = records;
   return next;
+}
+
+/** Returns the offset before which all records are finished. */
+export function finishedIn({ finished, pool }: ActivePeriod<unknown>): number {
+  return Math.min(finished, pool?.oldest ?? Infinity);
 }
 
 /** Records that the log has the results of all records before `next`. */
@@ -54,6 +69,38 @@ export function appended(turn: ActivePeriod<unknown>, next: number): void {
 export function settled(turn: ActivePeriod<unknown>, next: number): void {
   if (next === turn.givenUp) turn.givenUp = undefined;
   turn.unsent = turn.unsent?.filter((position) => position > next);
+  passed(turn, next);
+}
+
+function passed(turn: ActivePeriod<unknown>, next: number): void {
+  turn.passed = Math.max(turn.passed ?? 0, next);
+  if (next >= (turn.refused?.next ?? 0)) turn.refused = undefined;
+}
+
+/**
+ * Records that an append was refused for good. A program that catches the error has decided about a
+ * false condition, and about one record with bad results. Other records have done nothing wrong, so
+ * they must not count as finished.
+ */
+export function refused(turn: ActivePeriod<unknown>, records: unknown, cause: LogError): void {
+  const held = [turn.held ?? []].flat();
+  const offsets = [records].flat().map((record) => (record as LogRecord | undefined)?.offset);
+  const last = offsets.reduce<number>((most, offset) => Math.max(most, offset ?? Infinity), -1);
+  const next = last >= 0 && last < turn.delivered ? last + 1 : turn.delivered;
+  if (next <= (turn.passed ?? 0)) return;
+
+  const covered = held.filter(({ offset }) => offset >= (turn.passed ?? 0) && offset < next);
+  const hasBadResults = cause.code === "INVALID_ARGUMENT" || cause.code === "RECORD_TOO_LARGE";
+  const isOwnFault = hasBadResults && offsets.length === 1 && covered.length <= 1;
+  if (isOwnFault || cause.code === "EXPECTATION_FAILED") return passed(turn, next);
+  if (next <= (turn.refused?.next ?? 0)) return;
+
+  const error = copyError(cause, {
+    message: `the records up to offset ${next - 1} have no results: ${cause.message}`,
+    hint: "they come again; append their results in smaller parts, or skip them with commit(records)",
+    cause,
+  });
+  turn.refused = { next, error };
 }
 
 /** Returns the position of the failed append that the program has to settle next, if any. */
@@ -104,6 +151,7 @@ export function checkNoneIsMissing(turn: ActivePeriod<unknown>, next: number): v
 export function checkAppendable(turn: ActivePeriod<unknown>, { first, next }: Span): void {
   if (first < turn.began) throw replaced();
   if (first < turn.appended) throw committedTwice(first);
+  if (turn.refused !== undefined && first >= turn.refused.next) throw turn.refused.error;
 
   const failed = unsettled(turn);
   if (failed === undefined) return;

@@ -1,7 +1,7 @@
 import { reasonOf } from "../../common/error-reasons.ts";
 import { copyError, invalid, LogError } from "../../common/errors.ts";
-import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
-import { errorAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
+import { MAX_BATCH_RECORDS, MAX_OPEN_JOBS } from "../../common/limits.ts";
+import { errorAbout, messageAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
@@ -16,8 +16,20 @@ import {
   openScope,
   recordLogEnd,
 } from "../connection/calls.ts";
-import { CONDITION_OPTIONS, conditionIn, type ConditionOptions } from "../producer/conditions.ts";
-import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "../producer/delays.ts";
+import { conditionIn } from "../producer/conditions.ts";
+import { DelayLimit, runAtIn } from "../producer/delays.ts";
+import { resultsIn } from "../handler-results.ts";
+import { inOwnContext } from "../own-context.ts";
+import type { OpenWorkers } from "../queues/queue.ts";
+import { checkRange } from "../queues/queue-options.ts";
+import {
+  GROUP_APPEND_OPTIONS,
+  GROUP_WORK_OPTIONS,
+  type GroupAppendOptions,
+  type GroupConsumer,
+  type GroupOptions,
+  type GroupWorkOptions,
+} from "./group-api.ts";
 import { GroupMember } from "./group-member.ts";
 import { sourceContext } from "./group-source.ts";
 import {
@@ -25,8 +37,10 @@ import {
   checkAppendable,
   checkNoneIsMissing,
   deliver,
+  finishedIn,
   type Processed,
   reached,
+  refused,
   replaced,
   settled,
   type Span,
@@ -34,16 +48,10 @@ import {
   type ActivePeriod,
   unsettled,
 } from "./active-period.ts";
+import { HandlerPool, type Task } from "./handler-pool.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
-import type { Names } from "../usage-warnings.ts";
-import {
-  type Appendable,
-  type AppendInput,
-  type Codec,
-  encodeInputs,
-  type LogRecord,
-  plainOr,
-} from "../record.ts";
+import { type AnyNames, rejectUnknownOptions } from "../usage-warnings.ts";
+import { type Appendable, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
 import { interruptible } from "../reading/interruptible.ts";
 import { startOffset } from "../reading/positions.ts";
 import { TailIterator } from "../reading/tail.ts";
@@ -55,116 +63,15 @@ import {
   type From,
   FROM_NAMES,
   keyFilter,
-  READ_OPTIONS,
-  type ReadOptions,
 } from "../reading/read-options.ts";
 import { abandonedCallError, isFinal, isTransient, Retries } from "../connection/retries.ts";
-
-export interface GroupOptions<V = Uint8Array> extends ReadOptions<V> {
-  /**
-   * The name of the log that the group reads, by default the group's own log. The position and the
-   * results stay in the group's own log. A group keeps the source that it was created with.
-   */
-  readonly source?: string | undefined;
-  /** Where a new group begins. Default `start`. An existing group continues at its position. */
-  readonly from?: From | undefined;
-  /**
-   * Commits the records that the loop has finished, every second or at the given interval, and on
-   * `close`. A record is finished when the loop asks for the next one. Default true.
-   */
-  readonly autoCommit?: boolean | { readonly everyMs: number } | undefined;
-  /**
-   * Another member takes over when the leader has not heard from this one for this long. Default
-   * 3000.
-   */
-  readonly leaseMs?: number | undefined;
-  /**
-   * Stops the loop without an error. When the loop's body has returned, the member commits
-   * according to `autoCommit`, and lets another member take over.
-   */
-  readonly signal?: AbortSignal | undefined;
-}
-
-export const GROUP_OPTIONS: Names<GroupOptions> = {
-  source: true,
-  from: FROM_NAMES,
-  ...READ_OPTIONS,
-  autoCommit: { everyMs: true },
-  leaseMs: true,
-  signal: true,
-};
-
-export interface GroupAppendOptions<W> extends CallOptions, ConditionOptions, DelayOptions {
-  /**
-   * The records that the inputs were computed from, or the last of them. The group continues after
-   * them.
-   */
-  readonly commit: Processed;
-  /**
-   * Encodes the inputs. By default, strings and bytes are stored as they are, and the group's codec
-   * encodes other values.
-   */
-  readonly codec?: Codec<W> | undefined;
-}
-
-const GROUP_APPEND_OPTIONS: Names<GroupAppendOptions<unknown>> = {
-  commit: "opaque",
-  codec: "opaque",
-  ...CONDITION_OPTIONS,
-  ...DELAY_OPTIONS,
-  ...CALL_OPTIONS,
-};
-
-/**
- * A member of a consumer group. One member is active and reads the log, while the others wait in
- * their loops for their turn. The log stores the position of the group.
- */
-export interface GroupConsumer<V = Uint8Array>
-  extends AsyncIterable<LogRecord<V>>,
-    AsyncDisposable {
-  /**
-   * Yields the records in arrays, each with the records that have arrived so far. One `append` for
-   * each array is far faster than one for each record. An array is finished when the loop asks for
-   * the next one.
-   */
-  batches(options?: BatchesOptions): AsyncIterable<LogRecord<V>[]>;
-  /**
-   * Marks all records up to and including `upTo` as processed, so that no member receives them
-   * again. By default, it commits all records that the loop has received.
-   * @throws LogError PRODUCER_FENCED if another member has taken over
-   */
-  commit(upTo?: Processed<V>, options?: CallOptions): Promise<void>;
-  /**
-   * Atomically appends all inputs and commits the records, so that the results of a record are
-   * written exactly once. Without inputs, it only commits. It throws the same errors as {@link
-   * commit}, and the records are then delivered again, to this or another member. They are also
-   * delivered again after a timeout or an abort, unless the loop's body repeats the append.
-   */
-  append<W = V | string | Uint8Array>(
-    inputs: readonly (AppendInput<NoInfer<W>> | (NoInfer<W> & (string | Uint8Array)))[],
-    options: GroupAppendOptions<W>,
-  ): Promise<AppendAck[]>;
-  /** Sets the position of the group; the loop continues there. */
-  seek(from: From, options?: CallOptions): Promise<void>;
-  /** The offset after the last committed record. Undefined until this member is active. */
-  readonly committed: number | undefined;
-  /** The number of records from the committed position to the latest known end of the source. */
-  readonly lag: number;
-  /** The number of offsets that this member skipped because of `onTrimmed: "skip-to-start"`. */
-  readonly skipped: number;
-  /**
-   * A number that changes when the loop restarts at the committed position, because another member
-   * was active, or an append or a seek timed out. The program should then drop its uncommitted
-   * state, because those records are delivered again. It is 0 until this member is active.
-   */
-  readonly generation: number;
-  /** Commits according to `autoCommit`, and lets another member take over. */
-  close(): Promise<void>;
-}
 
 const COMMIT_EVERY_MS = 1000;
 /** The results of this many records fit into one entry if each has up to 4 KB. */
 const DEFAULT_MAX_RECORDS = 1000;
+
+/** Opens the records or arrays of one turn. */
+type ItemsOf<V, Item> = (tail: TailIterator<V>, ended: AbortSignal) => AsyncIterable<Item>;
 
 export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
@@ -181,6 +88,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
   readonly #reading = new Scope();
   /** Runs commits and appends one at a time, because none may overtake another. */
   readonly #commits = new Sequencer();
+  readonly #workersOfClient: OpenWorkers;
+  /** The end of the running `work`. Its handlers outlast its loop. */
+  #working: PromiseWithResolvers<void> | undefined;
   /**
    * The current turn. It outlives a leader, because the next leader fences this member if another
    * member was active meanwhile.
@@ -205,6 +115,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     context: ClientContext,
     name: string,
     options: GroupOptions<V>,
+    workersOfClient: OpenWorkers,
     onClosed: () => void,
   ) {
     checkFrom(options.from);
@@ -222,6 +133,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#name = name;
     this.#options = options;
     this.#selectsKeys = keyFilter(options) !== undefined;
+    this.#workersOfClient = workersOfClient;
     this.#onClosed = onClosed;
 
     this.#member = new GroupMember(context, {
@@ -254,40 +166,211 @@ export class LogGroup<V> implements GroupConsumer<V> {
     return Math.max(0, this.#source.seenEnd - (this.#committed ?? 0));
   }
 
+  async work(
+    handler: (record: LogRecord<V>) => unknown,
+    options: GroupWorkOptions = {},
+  ): Promise<void> {
+    checkWorkArguments("work", handler, options, GROUP_WORK_OPTIONS);
+    await this.#startWork(handler, options, (tail, ended) => tail.recordsUntil(ended));
+  }
+
+  async workBatches(
+    handler: (records: LogRecord<V>[]) => unknown,
+    options: GroupWorkOptions & BatchesOptions = {},
+  ): Promise<void> {
+    checkWorkArguments("workBatches", handler, options, {
+      ...GROUP_WORK_OPTIONS,
+      maxRecords: true,
+    });
+    const { maxRecords = DEFAULT_MAX_RECORDS } = options;
+    checkBatchesOptions(this.#context, { maxRecords });
+    await this.#startWork(handler, options, (tail, ended) =>
+      tail.batchesUntil(ended, { maxRecords }),
+    );
+  }
+
+  #startWork<Item extends Processed<V>>(
+    handler: (item: Item) => unknown,
+    { concurrency = 1, signal }: GroupWorkOptions,
+    itemsOf: ItemsOf<V, Item>,
+  ): Promise<void> {
+    return this.#workersOfClient.run(signal, (stop) =>
+      this.#work(handler, concurrency, itemsOf, stop),
+    );
+  }
+
+  /** Runs the loop, and hands each of its items to a pool that knows which ones are finished. */
+  async #work<Item extends Processed<V>>(
+    handler: (item: Item) => unknown,
+    concurrency: number,
+    itemsOf: ItemsOf<V, Item>,
+    stop: AbortSignal,
+  ): Promise<void> {
+    if (this.#isClosed) throw closed();
+    this.#checkIsIdle();
+    this.#working = Promise.withResolvers();
+
+    using scope = new Scope().follow(stop).follow(this.#reading.signal);
+    const failures: unknown[] = [];
+    const fail = (thrown: unknown): void => {
+      failures.push(thrown);
+      scope.end(closed());
+    };
+
+    let turn!: ActivePeriod<V>;
+    let pool = new HandlerPool(concurrency, scope.signal);
+    const open = async (next: ActivePeriod<V>): Promise<AsyncIterable<Item>> => {
+      // The new turn repeats records whose handlers may still be running.
+      await pool.ended();
+      turn = next;
+      pool = turn.pool = new HandlerPool(concurrency, scope.signal);
+      return itemsOf(turn.tail, scope.signal);
+    };
+
+    while (!scope.signal.aborted) {
+      try {
+        for await (const item of this.#loop(scope.signal, open)) {
+          await pool.add(this.#task(turn, item, handler, scope.signal, fail));
+        }
+      } catch (thrown) {
+        if (await this.#waitsOut(LogError.from(thrown), scope.signal)) await pool.ended();
+        else fail(thrown);
+      }
+    }
+
+    await pool.ended();
+    await this.#commitFinished();
+    await this.#commitsEnded();
+    this.#cancelCommit?.();
+    this.#cancelCommit = undefined;
+    this.#askLogAgain();
+    this.#working.resolve();
+    this.#working = undefined;
+    this.#leaveIfStopped();
+    if (failures.length > 0) throw failures[0];
+  }
+
+  /** Like a queue's worker, `work` outlasts an outage unless the program has limited the retries. */
+  async #waitsOut(error: LogError, stop: AbortSignal): Promise<boolean> {
+    const { binding, mistakes, policy, scheduler } = this.#context;
+    if (!isTransient(error) || !policy.enabled || Number.isFinite(policy.maxOutageMs)) return false;
+
+    const text = `the group ${JSON.stringify(this.#name)} waits for the cluster: ${error.message}`;
+    mistakes?.notify(messageAbout(binding.nameInHints, text));
+    await sleep(scheduler, policy.maxMs, stop).catch(() => undefined);
+    return true;
+  }
+
+  #task<Item extends Processed<V>>(
+    turn: ActivePeriod<V>,
+    item: Item,
+    handler: (item: Item) => unknown,
+    stop: AbortSignal,
+    fail: (thrown: unknown) => void,
+  ): Task {
+    // The handler may change its array.
+    const records: readonly LogRecord<V>[] = [item].flat() as LogRecord<V>[];
+    let results: readonly Appendable<unknown>[] = [];
+
+    /** After an append that was given up, only the log knows which records must come again. */
+    const isSettled = (): boolean => {
+      if (turn === this.#turn && unsettled(turn) !== undefined) this.#askLogAgain();
+      return turn === this.#turn;
+    };
+
+    const handle = async (): Promise<boolean> => {
+      try {
+        if (!this.#member.isActive) await this.#rejoined(turn, stop);
+      } catch (thrown) {
+        if (!stop.aborted) fail(thrown);
+        return false;
+      }
+      if (turn !== this.#turn) return false;
+
+      try {
+        results = this.#resultsIn(await inOwnContext(() => handler(item)));
+        if (turn.refused !== undefined) throw turn.refused.error;
+        return isSettled();
+      } catch (thrown) {
+        const isReplaced = turn !== this.#turn && LogError.from(thrown).code === "PRODUCER_FENCED";
+        if (!isReplaced) fail(thrown);
+        return false;
+      }
+    };
+
+    const finish = async (): Promise<boolean> => {
+      if (results.length === 0 || turn !== this.#turn) return turn === this.#turn;
+      try {
+        await this.#appendResults(results, { commit: records });
+        return true;
+      } catch (thrown) {
+        // A passing fault has ended the turn or left it unsettled, so the records come again.
+        if (isFinal(LogError.from(thrown)) || isSettled()) fail(thrown);
+        return false;
+      }
+    };
+
+    return { records, handle, finish };
+  }
+
+  #resultsIn(returned: unknown): readonly Appendable<unknown>[] {
+    const hasSource = this.#source !== this.#context;
+    const results = resultsIn(returned, hasSource);
+    if (hasSource || results.length === 0) return results;
+
+    throw invalid(
+      "the handler returned records, but the group has no source",
+      "return nothing, or put the group in the log for the results, as in " +
+        "log(RESULTS).group(NAME, { source: INPUT })",
+    );
+  }
+
   [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
-    return interruptible((ended) => this.#loop(ended, (tail) => tail.recordsUntil(ended)));
+    return this.#iterate((tail, ended) => tail.recordsUntil(ended));
   }
 
   batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
     checkBatchesOptions(this.#context, options);
     const { maxRecords = DEFAULT_MAX_RECORDS } = options;
-    return interruptible((ended) =>
-      this.#loop(ended, (tail) => tail.batchesUntil(ended, { maxRecords })),
-    );
+    return this.#iterate((tail, ended) => tail.batchesUntil(ended, { maxRecords }));
   }
 
   /** Works like `batches`, but `split` divides each array. It is for `balsa tail --group`. */
   parts(
     split: (records: LogRecord<V>[]) => Iterable<LogRecord<V>[]>,
   ): AsyncGenerator<LogRecord<V>[], void, void> {
-    return interruptible((ended) =>
-      this.#loop(ended, async function* (tail) {
-        for await (const records of tail.batchesUntil(ended, { maxRecords: DEFAULT_MAX_RECORDS })) {
-          yield* split(records);
-        }
-      }),
-    );
+    return this.#iterate(async function* (tail, ended) {
+      for await (const records of tail.batchesUntil(ended, { maxRecords: DEFAULT_MAX_RECORDS })) {
+        yield* split(records);
+      }
+    });
   }
 
+  /** Opens a loop of the program. */
+  #iterate<Item extends Processed>(itemsOf: ItemsOf<V, Item>): AsyncGenerator<Item, void, void> {
+    const check = (): void => {
+      if ((this.#options.autoCommit ?? null) === null) throw needsAutoCommit(this.#name);
+      this.#checkIsIdle();
+    };
+    return interruptible((ended) => this.#loop(ended, ({ tail }) => itemsOf(tail, ended), check));
+  }
+
+  get #isIdle(): boolean {
+    return this.#loopEnd === undefined && this.#working === undefined;
+  }
+
+  #checkIsIdle(): void {
+    if (this.#isIdle) return;
+    throw invalid("the group is already being read", "call client.group again for a second member");
+  }
+
+  /** @param check runs at the first `next()`, before the member joins */
   async *#loop<Item extends Processed>(
     ended: AbortSignal,
-    itemsOf: (tail: TailIterator<V>) => AsyncIterable<Item>,
+    open: (turn: ActivePeriod<V>) => AsyncIterable<Item> | Promise<AsyncIterable<Item>>,
+    check?: () => void,
   ): AsyncGenerator<Item, void, void> {
-    if (this.#loopEnd !== undefined) {
-      throw new LogError("INVALID_ARGUMENT", "the group is already being read", {
-        hint: "call client.group again for a second member",
-      });
-    }
+    check?.();
 
     using scope = new Scope().follow(this.#reading.signal).follow(ended);
     const { signal } = scope;
@@ -296,7 +379,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     try {
       while (!signal.aborted) {
         const turn = (await this.#unfinishedTurn(signal)) ?? (await this.#nextTurn(signal));
-        for await (const item of itemsOf(turn.tail)) {
+        for await (const item of await open(turn)) {
           if (!this.#member.isActive) await this.#rejoined(turn);
           if (turn !== this.#turn || signal.aborted || unsettled(turn) !== undefined) break;
 
@@ -304,6 +387,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
           yield item;
           if (this.#abandonedCalls > 0) await within(signal, this.#commitsEnded());
           if (unsettled(turn) !== undefined) break;
+          if (turn.refused !== undefined) throw turn.refused.error;
           turn.finished = next;
         }
       }
@@ -322,8 +406,8 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * The loop has a record at hand and none of the program's calls has failed. So it waits as long
    * as a queue's worker does, and outlasts an election even if calls are not retried.
    */
-  async #rejoined(turn: ActivePeriod<V>): Promise<void> {
-    using scope = new Scope().follow(this.#loopEnd).follow(turn.scope.signal);
+  async #rejoined(turn: ActivePeriod<V>, stop = this.#loopEnd): Promise<void> {
+    using scope = new Scope().follow(stop).follow(turn.scope.signal);
     const { clock, closing, policy, scheduler } = this.#context;
     const { signal } = scope.follow(closing);
     // The member's own retries already last for a limit that the program has set.
@@ -352,9 +436,10 @@ export class LogGroup<V> implements GroupConsumer<V> {
     if (this.#turn !== undefined) await within(signal, this.#commitsEnded());
     if (this.#turn !== undefined && unsettled(this.#turn) !== undefined) this.#askLogAgain();
     if (this.#turn === undefined) return undefined;
-    const { finished, generation, tail } = this.#turn;
-    const done = Math.max(finished, this.#committed ?? 0);
-    if ((tail.position ?? 0) > done) this.#beginTurn(generation, done, this.#turn);
+    const { generation, refused: refusal, tail } = this.#turn;
+    const done = Math.max(finishedIn(this.#turn), this.#committed ?? 0);
+    if ((tail.position ?? 0) > done || refusal !== undefined)
+      this.#beginTurn(generation, done, this.#turn);
     return this.#turn;
   }
 
@@ -371,6 +456,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#context.mistakes?.checkOptions("group.commit()", options, CALL_OPTIONS);
     const turn = this.#turn;
     if (turn === undefined) throw replaced();
+    checkIsAlone(turn, "commit");
     const next = upTo === undefined ? reached(turn) : spanOf(upTo, turn).next;
     using scope = openScope(this.#context, options).follow(turn.scope.signal);
     await this.#inOrder(scope.signal, async () => {
@@ -381,6 +467,19 @@ export class LogGroup<V> implements GroupConsumer<V> {
   }
 
   async append<W = V | string | Uint8Array>(
+    inputs: readonly Appendable<NoInfer<W>>[],
+    given: GroupAppendOptions<W>,
+  ): Promise<AppendAck[]> {
+    const turn = this.#turn;
+    try {
+      checkIsAlone(turn, "append");
+      return await this.#appendResults(inputs, given);
+    } catch (thrown) {
+      return noteRefusal(turn, given?.commit, thrown);
+    }
+  }
+
+  async #appendResults<W>(
     inputs: readonly Appendable<NoInfer<W>>[],
     given: GroupAppendOptions<W>,
   ): Promise<AppendAck[]> {
@@ -414,7 +513,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
     const results = { batch, recordCount: length, expect };
     const delay = { runAtMs, isRelative: options.delayMs !== undefined };
-    const append = () => this.#append(turn, span, results, delay, scope.signal);
+    // The next commit in the queue must already know of a refusal.
+    const append = () =>
+      this.#append(turn, span, results, delay, scope.signal).catch((thrown: unknown) =>
+        noteRefusal(turn, records, thrown),
+      );
     const { duplicate, index, offset, term } = await this.#inOrder(scope.signal, append);
     return Array.from({ length }, (_, at) => ({ offset: offset + at, term, index, duplicate }));
   }
@@ -447,6 +550,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   async close(): Promise<void> {
     this.#reading.end(closed());
     this.#reading[Symbol.dispose]();
+    if (this.#working !== undefined) await this.#working.promise;
     await this.#leave();
     await this.#commitsEnded();
     this.#isClosed = true;
@@ -463,7 +567,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
    * loop runs first.
    */
   #leaveIfStopped(): void {
-    if (this.#reading.signal.aborted && this.#loopEnd === undefined && this.#left === undefined) {
+    if (this.#reading.signal.aborted && this.#isIdle && this.#left === undefined) {
       this.#context.scheduler.defer(() => void this.#leave());
     }
   }
@@ -556,7 +660,14 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
     const scope = new Scope();
     const offsets = { began: before?.began ?? offset, appended: before?.appended ?? 0 };
-    const turn = { generation, tail, scope, delivered: offset, finished: offset, ...offsets };
+    const turn: ActivePeriod<V> = {
+      generation,
+      tail,
+      scope,
+      delivered: offset,
+      finished: offset,
+      ...offsets,
+    };
     this.#generation = generation;
     this.#turn = turn;
   }
@@ -578,7 +689,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#cancelCommit = this.#context.scheduler.after(everyMs, () => {
       void this.#commitFinished().then(() => {
         this.#cancelCommit = undefined;
-        if (!this.#context.closing.aborted) this.#commitLater();
+        if (!this.#context.closing.aborted && this.#turn !== undefined) this.#commitLater();
       });
     });
   }
@@ -595,10 +706,11 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const onlyLeftOut = this.#selectsKeys && turn.delivered <= (this.#committed ?? 0);
     if (autoCommit === false && !onlyLeftOut) return;
 
-    const { finished } = turn;
+    const finished = finishedIn(turn);
     using scope = openScope(this.#context, {}).follow(turn.scope.signal);
     await this.#inOrder(scope.signal, async () => {
-      if (finished < (unsettled(turn) ?? Infinity)) await this.#commitUpTo(finished, scope.signal);
+      const failed = Math.min(unsettled(turn) ?? Infinity, turn.refused?.next ?? Infinity);
+      if (finished < failed) await this.#commitUpTo(finished, scope.signal);
     }).catch(() => undefined);
   }
 
@@ -736,6 +848,51 @@ function undecodable(
       `${seek} skips this record; in the program, ` +
       "onUndecodable skips all such records, and keyPrefix those with other keys",
   });
+}
+
+function checkWorkArguments(
+  method: string,
+  handler: unknown,
+  options: GroupWorkOptions,
+  names: AnyNames,
+): void {
+  if (typeof handler !== "function") {
+    throw invalid(
+      `the handler is ${kindOf(handler)}, not a function`,
+      `write group.${method}(async (${method === "work" ? "record" : "records"}) => { … })`,
+    );
+  }
+  rejectUnknownOptions(`group.${method}()`, options, names);
+  checkRange("concurrency", options.concurrency, 1, MAX_OPEN_JOBS);
+}
+
+function noteRefusal(
+  turn: ActivePeriod<unknown> | undefined,
+  records: unknown,
+  thrown: unknown,
+): never {
+  const error = LogError.from(thrown);
+  if (turn !== undefined && isFinal(error)) refused(turn, records, error);
+  throw thrown;
+}
+
+/** Refuses a commit by the program while other handlers may be at work on earlier records. */
+function checkIsAlone(turn: ActivePeriod<unknown> | undefined, method: string): void {
+  if ((turn?.pool?.concurrency ?? 1) === 1) return;
+  throw invalid(
+    `group.${method}() would also commit the records of other handlers`,
+    "with concurrency, return the results from the handler, and let work commit",
+  );
+}
+
+function needsAutoCommit(group: string): LogError {
+  const name = JSON.stringify(group);
+  return invalid(
+    "a loop over a group needs the option autoCommit",
+    `write group(${name}).work(async (record) => { … }); or keep the loop with ` +
+      `group(${name}, { autoCommit: true }) if its body awaits all its work, ` +
+      "and with autoCommit: false if it calls commit or append itself",
+  );
 }
 
 function closed(): LogError {

@@ -2,7 +2,7 @@ import { type ErrorCode, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, isDefaultLog } from "../../common/log-id.ts";
 import type { CallOptions } from "../../client/connection/calls.ts";
 import type { AppendAck } from "../../client/producer/append-buffer.ts";
-import type { GroupConsumer, GroupOptions } from "../../client/groups/group.ts";
+import type { AutoCommit, GroupConsumer } from "../../client/groups/group-api.ts";
 import type { Processed } from "../../client/groups/active-period.ts";
 import type { LogRecord } from "../../client/record.ts";
 import type { Random } from "../../common/ports.ts";
@@ -81,7 +81,7 @@ export class Processor extends Program {
     const group = run.log.group(hasSource ? SOURCED_GROUP_NAME : GROUP_NAME, {
       source: hasSource ? DEFAULT_LOG_NAME : undefined,
       leaseMs: LEASE_MS,
-      autoCommit: this.oneOf<GroupOptions["autoCommit"]>(true, false, { everyMs: 200 }),
+      autoCommit: this.oneOf<AutoCommit>(true, false, { everyMs: 200 }),
       onTrimmed: "skip-to-start",
       signal: operations.stopSignal,
     });
@@ -89,18 +89,32 @@ export class Processor extends Program {
     const received = watchMembership(this.name, run.host, operations);
     let generation = 0;
     const maxRecords = this.oneOf(undefined, 3, 50);
+    if (hasSource && this.random.next() < 0.5) return this.#returnResults(run, group, maxRecords);
+
     for await (const got of maxRecords === undefined ? group : group.batches({ maxRecords })) {
       received();
       run.host.handle();
       if (generation !== group.generation) operations.report("program.joined");
       generation = group.generation;
 
-      const inputs = [got].flat().filter((one) => nameOfRead(one).startsWith(`${GROUP_SOURCE}-`));
+      const inputs = inputsIn(got);
       // A loop over batches also commits the batches that have no results.
       if (inputs.length === 0 && maxRecords === undefined) continue;
       if (this.random.next() < SILENT_SHARE) await run.host.stall(2 * LEASE_MS);
       await this.#process(group, inputs, got);
     }
+  }
+
+  /** Lets `work` append the results of handlers that end out of order. */
+  #returnResults(run: Run, group: GroupConsumer, maxRecords: number | undefined): Promise<void> {
+    const handle = async (got: LogRecord | LogRecord[]) => {
+      await run.host.sleep(this.random.next() < SILENT_SHARE ? LEASE_MS : this.random.next());
+      return inputsIn(got).flatMap(({ offset }) => this.#results.resultAt(offset).drawn.inputs);
+    };
+    const concurrency = this.oneOf(1, 8);
+    return maxRecords === undefined
+      ? group.work(handle, { concurrency })
+      : group.workBatches(handle, { concurrency, maxRecords });
   }
 
   /**
@@ -139,6 +153,10 @@ export class Processor extends Program {
   }
 }
 
+function inputsIn(got: LogRecord | LogRecord[]): readonly LogRecord[] {
+  return [got].flat().filter((one) => nameOfRead(one).startsWith(`${GROUP_SOURCE}-`));
+}
+
 /** Returns the limit of the nth append. Limits end before the call and during it, in turn. */
 function limitOf(nth: number): CallOptions | undefined {
   if (nth % GIVES_UP_EVERY !== 0) return undefined;
@@ -150,7 +168,7 @@ const BACKLOG_WORK_MS = 8000;
 const RECORD_WORK_MS_MAX = 200;
 
 /**
- * Lets two group members with default options process the whole log without ever yielding between
+ * Lets two group members with the default lease process the whole log without ever yielding between
  * records. No fault occurs meanwhile, so each record must be handled exactly once.
  */
 export async function workThroughBacklog(operations: Operations): Promise<Backlog | undefined> {
@@ -171,7 +189,7 @@ export async function workThroughBacklog(operations: Operations): Promise<Backlo
       );
 
       const options = { onTrimmed: "skip-to-start", signal: stop.signal } as const;
-      for await (const { offset } of client.group("backlog", options)) {
+      for await (const { offset } of client.group("backlog", { ...options, autoCommit: true })) {
         // Stopping hands the group over, and the other member must not count the records that it
         // then gets again.
         if (stop.signal.aborted) break;

@@ -116,7 +116,12 @@ export const changeKeys: SteadyProgram = (run) => {
 /** Consumes as the only member of a group, and commits its position together with its results. */
 export const consume: SteadyProgram = async ({ log, name, operations, signal, step }) => {
   const results = new GroupResults(name, operations);
-  const group = log.group("steady", { from: "end", onTrimmed: "skip-to-start", signal });
+  const group = log.group("steady", {
+    from: "end",
+    onTrimmed: "skip-to-start",
+    signal,
+    autoCommit: true,
+  });
   for await (const batch of group.batches()) {
     const input = batch.findLast((record) => nameOfRead(record).includes(STEADY_WRITER));
     if (input === undefined) continue;

@@ -85,7 +85,11 @@ export class SandboxOperator {
       const program = new ClientProcess(this.#simulation, seededRandom(0));
       await using client = await program.connect();
       using scope = new Scope().limit(program.process.scheduler, CALL_TIMEOUT_MS);
-      await using group = client.group(GROUP, { signal: scope.signal, onTrimmed: "skip-to-start" });
+      await using group = client.group(GROUP, {
+        signal: scope.signal,
+        onTrimmed: "skip-to-start",
+        autoCommit: true,
+      });
       let read = 0;
       for await (const record of group) {
         if (++read < count && group.lag > read) continue;

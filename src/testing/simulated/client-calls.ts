@@ -1,4 +1,4 @@
-import type { GroupOptions } from "../../client/groups/group.ts";
+import type { GroupOptions } from "../../client/groups/group-api.ts";
 import type { CallWatcher, ClientCall } from "../observed-client.ts";
 import { never, type ProgramProcess } from "./program-process.ts";
 import { ignoreRejectionsOfCrashed, type TestTime } from "./time.ts";

@@ -53,7 +53,11 @@ async function fillNamedLogs(filling: Filling): Promise<void> {
   await Promise.all([fill(orders, "remote", filling), fill(prices, "compacted", filling)]);
 
   const bills = await logs.create("bills", { segmentBytes: SEGMENT_BYTES });
-  await using billing = bills.group("invoicing", { source: "orders", from: "start" });
+  await using billing = bills.group("invoicing", {
+    source: "orders",
+    from: "start",
+    autoCommit: true,
+  });
   for await (const order of billing) {
     await billing.append([{ value: `bill ${order.offset}` }], { commit: order });
     if (order.offset === BILLED - 1) break;

@@ -75,7 +75,7 @@ export async function saga(cluster, isCorrected) {
   const seats = cluster.external("seats", new Table());
   const bank = cluster.external("bank", { charge: async (order) => order === "a" });
   await runOnOrders(cluster, async (client) => {
-    for await (const { value } of client.group("trips", text)) {
+    for await (const { value } of client.group("trips", { ...text, autoCommit: true })) {
       const undo = [];
       const isNew = !(await seats.get(value));
       if (isNew) await seats.put(value);
@@ -92,7 +92,7 @@ export async function cache(cluster, isCorrected) {
   const cached = cluster.external("cache", new Table());
   for (const order of ORDERS) await cached.put(order, "open");
   await runOnOrders(cluster, async (client) => {
-    for await (const { value } of client.group("status", text)) {
+    for await (const { value } of client.group("status", { ...text, autoCommit: true })) {
       const changes = (await db.get(value)) !== "paid";
       if (changes) await db.put(value, "paid");
       if (changes || isCorrected) await cached.delete(value);
@@ -155,7 +155,7 @@ export async function missingAwait(cluster, isCorrected) {
     await hooks.put(order);
   };
   await runOnOrders(cluster, async (client) => {
-    for await (const { value } of client.group("hooks", text)) {
+    for await (const { value } of client.group("hooks", { ...text, autoCommit: true })) {
       const notified = notify(value);
       if (isCorrected) await notified;
     }
@@ -170,7 +170,7 @@ export async function bulkInsert(cluster, isCorrected) {
     insert: async (values) => values.forEach((value) => rows.add(value)),
   });
   await runOnOrders(cluster, async (client) => {
-    const group = client.group("export", isCorrected ? manual : text);
+    const group = client.group("export", { ...text, autoCommit: !isCorrected, autoCommit: true });
     const buffer = [];
     for await (const record of group) {
       if (buffer.push(record.value) < ORDERS.length) continue;
@@ -223,7 +223,7 @@ export async function pipeline(cluster, isCorrected) {
 export async function partialFile(cluster, isCorrected) {
   const files = cluster.external("files", new Map());
   await runOnOrders(cluster, async (client) => {
-    for await (const { value } of client.group("invoices", text)) {
+    for await (const { value } of client.group("invoices", { ...text, autoCommit: true })) {
       if (files.has(value)) continue;
       const path = isCorrected ? `${value}.tmp` : value;
       files.set(path, "head");

@@ -188,7 +188,11 @@ async function group(read: Read): Promise<void> {
   const options = { ...filterOptions(filter), from: asked, codec };
   const log = read.site.handle(read.log);
   const seen = await follow(read, selection, async (signal, into) => {
-    await using member = log.group(`group-${read.site.serial()}`, { ...options, signal });
+    await using member = log.group(`group-${read.site.serial()}`, {
+      ...options,
+      signal,
+      autoCommit: true,
+    });
     await collect(member, into);
   });
 

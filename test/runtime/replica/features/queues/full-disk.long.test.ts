@@ -95,7 +95,10 @@ describe("A queue on nearly full disks", () => {
     const stop = new AbortController();
     const offsets: number[] = [];
     const read = async () => {
-      for await (const { offset } of client.group("mail", { signal: stop.signal })) {
+      for await (const { offset } of client.group("mail", {
+        signal: stop.signal,
+        autoCommit: true,
+      })) {
         offsets.push(offset);
       }
     };

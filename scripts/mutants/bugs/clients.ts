@@ -109,6 +109,20 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     simulation: CLIENTS,
   },
   {
+    name: "commit-before-handler",
+    title: "a group commits the records that it has handed to its handlers",
+    source: "a loop that feeds a pool of workers",
+    breaks: "Records whose handlers had not returned at a crash never come again.",
+    edits: [
+      {
+        file: "client/groups/active-period.ts",
+        find: "Math.min(finished, pool?.oldest ?? Infinity)",
+        replace: "Math.max(finished, pool === undefined ? 0 : -1)",
+      },
+    ],
+    simulation: CLIENTS,
+  },
+  {
     name: "commit-before-output",
     title: "a group commits a record that has not left the process",
     source: "an earlier version of `balsa tail --group`",

@@ -1,4 +1,5 @@
 import { PRINTING_GROUP } from "../clients/commands.ts";
+import { WORKING_GROUP } from "../clients/group-worker.ts";
 import type { RunRecord } from "../observations/history.ts";
 import type { Delivery } from "../observations/programs-record.ts";
 import { defineCheck, type Findings, type ViolationFacts } from "./check.ts";
@@ -110,6 +111,7 @@ export const finishedWork = defineCheck({
   ],
   check(record, found) {
     checkPrinted(record, found);
+    checkWorked(record, found);
     checkHandled(record, found);
     checkKafkaGroup(record, found);
     checkBacklog(record, found);
@@ -136,6 +138,18 @@ function checkPrinted(record: RunRecord, found: Findings): void {
   const left = firstLeftOut(record, next, record.programs?.printed);
   if (left !== undefined) {
     found.add(`the group is at ${next}, and ${left.value} was never printed`, left.facts);
+  }
+}
+
+function checkWorked(record: RunRecord, found: Findings): void {
+  const { finished, overtaken = [] } = record.programs?.groupWork ?? {};
+  const { next = 0 } = groupOf(record, WORKING_GROUP) ?? {};
+  const left = firstLeftOut(record, next, finished);
+  if (left !== undefined) {
+    found.add(`the group is at ${next}, and no handler of ${left.value} has returned`, left.facts);
+  }
+  for (const offset of overtaken) {
+    found.add(`the handler of offset ${offset} ran beside another of its key`, { offset });
   }
 }
 

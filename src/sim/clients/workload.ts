@@ -8,6 +8,7 @@ import { KafkaWork } from "../kafka/kafka-work.ts";
 import { Appender, Session } from "./appender.ts";
 import { Importer, Printer } from "./commands.ts";
 import { ConditionalWriter } from "./conditional-writer.ts";
+import { GroupWorker } from "./group-worker.ts";
 import { GROUP_NAME, GROUP_SOURCE, GroupResults, Processor, SOURCED_GROUP_NAME } from "./groups.ts";
 import { HistoryClient, IndexSwitch } from "./histories.ts";
 import { LogAdminClient } from "./log-admin-client.ts";
@@ -183,6 +184,7 @@ export class Workload {
       new Importer("n2", operations, slower, true),
       ...[1, 2].map(() => new Processor(results, operations, fast)),
       ...[1, 2].map(() => new Printer("printer", operations, fast)),
+      new GroupWorker("worker", operations, fast),
     ];
   }
 

@@ -15,6 +15,15 @@ export interface ProgramsRecord {
   kafka?: KafkaRecord;
   /** Undefined if no member of a group has received a record during an absence. */
   absences?: Absence[];
+  /** Undefined if no member of a group has run `work`. */
+  groupWork?: GroupWork;
+}
+
+/** What the handlers of a group's `work` did, as the offsets of their records. */
+export interface GroupWork {
+  readonly finished: number[];
+  /** The records that began while another handler of the same process had their key. */
+  readonly overtaken: number[];
 }
 
 /** The time from the failure of an active member's stream until the member is active again. */

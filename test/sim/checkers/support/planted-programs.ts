@@ -93,6 +93,26 @@ export const PLANTED_PROGRAMS = [
   },
   {
     check: "finished-work",
+    title: "a group has passed a record whose handler has not returned",
+    plant: () => ({
+      ...seen({ groupWork: { finished: [0, 2], overtaken: [] } })(),
+      names: [
+        { nodeId: "n1", appliedIndex: 6, names: [{ kind: "group", name: "w", next: 3 }] },
+      ] as const,
+    }),
+    message: "the group is at 3, and no handler of b has returned",
+  },
+  {
+    check: "finished-work",
+    title: "two handlers of one key have run at once",
+    plant: () => ({
+      ...seen({ groupWork: { finished: [], overtaken: [1] } })(),
+      names: [{ nodeId: "n1", appliedIndex: 6, names: [] }] as const,
+    }),
+    message: "the handler of offset 1 ran beside another of its key",
+  },
+  {
+    check: "finished-work",
     title: "busy members get records again",
     plant: () => ({ ...goodRun(), backlog: { fromMs: 7000, untilMs: 9000, handled: [0, 1, 0] } }),
     message: "busy members handled 2 records 3 times",

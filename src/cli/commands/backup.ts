@@ -13,9 +13,11 @@ import {
   BACKUP_PATTERNS,
   type BackupLog,
   backupPath,
+  filesOf,
   listBackups,
   logsOf,
   missingTexts,
+  storedPath,
 } from "../../storage/backup/backup-folder.ts";
 import { createBackup } from "../../storage/backup/create-backup.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
@@ -138,11 +140,19 @@ function countsOf({ files, logStartOffset: _, ...rest }: BackupLog & Partial<Nam
   return { ...rest, files: files.length, bytes: files.reduce((sum, one) => sum + one.bytes, 0) };
 }
 
-/** Summarizes a backup. The counts cover all logs, but the positions refer to the default log. */
+/**
+ * Summarizes a backup. The counts cover all logs, but the positions refer to the default log. A
+ * file that a log shares with its copy is stored once, and so counts once.
+ */
 function summaryOf(backup: Backup) {
   const all = logsOf(backup).map(countsOf);
-  const sum = (of: "bytes" | "files" | "newBytes") => all.reduce((s, log) => s + log[of], 0);
-  const totals = { files: sum("files"), bytes: sum("bytes"), newBytes: sum("newBytes") };
+  const sizes = new Map(filesOf(backup).map((file) => [storedPath(".", file), file.bytes]));
+  const bytes = sizes.values().reduce((sum, one) => sum + one, 0);
+  const totals = {
+    files: sizes.size,
+    bytes,
+    newBytes: all.reduce((sum, log) => sum + log.newBytes, 0),
+  };
   const { logStartOffset: _, deleted: _deleted, clusterTime: _time, ...shown } = backup;
   return { ...shown, ...totals, logs: backup.logs && all };
 }

@@ -1,10 +1,14 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Progress } from "../../../src/offline/one-log/add-log.ts";
 import {
   ABANDONED_MS,
   UNCLAIMED_MS,
 } from "../../../src/runtime/features/named-logs/waiting-files.ts";
 import { lowBytes } from "../../../src/sim/options.ts";
+import type {
+  PublishLogRequest,
+  WireIncomingLog,
+} from "../../../src/wire/messages/admin-messages.ts";
 import { OneLogCluster } from "./one-log-cluster.ts";
 import { besideShop, shop } from "./shop.ts";
 
@@ -118,6 +122,25 @@ describe("the files of a restore", () => {
 
     goOn.resolve();
     expect((await cluster.result(command)).outcome).toBe("added");
+  });
+
+  it("stay on the leader that publishes them while another command wants their place", async () => {
+    const cluster = await besideShop(4);
+    const running = cluster.connect();
+    const askOnce = vi.spyOn(running, "askOnce");
+    const options = { cluster: running, onProgress: killAtPublishing };
+    await expect(cluster.restore("orders", "orders", options)).rejects.toThrow("killed");
+    const [, request] = askOnce.mock.calls.findLast(([name]) => name === "PublishLog") ?? [];
+    const log = (request as PublishLogRequest).log as WireIncomingLog;
+
+    const published = (await cluster.leader()).catalogue.publish(log, false);
+    const other = { ...log, token: "1".repeat(16) };
+    await cluster.result(
+      Promise.all(cluster.nodes.map((node) => node.incoming.receive(other, false))),
+    );
+    await cluster.result(published);
+
+    expect(await cluster.contentsOf("orders")).toEqual(shop.records);
   });
 
   it("stay on a node that is cut off, and has not heard that their log exists", async () => {

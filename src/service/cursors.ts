@@ -60,9 +60,13 @@ export async function names(
 ): Promise<NamesResponse> {
   const isConfirmed = !local && (await confirmedLogs([log], scheduler)).has(log);
   const { highWatermark, logStartOffset } = log.status();
-  const cursors = log.replica().cursors.all();
-  const sources = await describeSources(node, cursors, call);
+  const stored = log.replica().cursors.all();
+  const ofStored = await describeSources(node, stored, call);
   await measureLags(node, [log]);
+
+  const assumed = log.replica().cursors.assumed();
+  const cursors = [...stored, ...assumed];
+  const sources = new Map([...ofStored, ...(await describeSources(node, assumed, call))]);
 
   const activityOf = (id: number) => {
     const source = sources.get(id);

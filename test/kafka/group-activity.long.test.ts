@@ -125,6 +125,69 @@ describe("the stall of a group", () => {
     }
     expect((await gauges())["stalled_seconds"]).toBeCloseTo(15, -1);
   });
+
+  it.each([
+    ["after a commit", 2],
+    ["before its first commit", 3],
+  ])("goes on while a Kafka consumer crashes again and again %s", async (_, lag) => {
+    const { cluster, gauges, member: first, wait } = await started();
+    if (lag === 2) await cluster.result(first.commit({ default: 1 }));
+
+    for (let start = 0; start < 5; start++) {
+      const kafka = new GroupMember(first.caller);
+      await cluster.result(kafka.join());
+      await wait(1000);
+      await cluster.result(kafka.leave());
+      await wait(5000);
+    }
+    expect(await gauges()).toMatchObject({ lag, unattended: 0 });
+    expect((await gauges())["stalled_seconds"]).toBeGreaterThan(20);
+
+    await wait(60_000);
+    await cluster.result(new GroupMember(first.caller).join());
+    expect((await gauges())["stalled_seconds"] ?? 0).toBe(0);
+  });
+
+  it("counts only new records for a live Kafka consumer that has never committed", async () => {
+    const { cluster, gauges, member: kafka, replica, wait } = await started();
+    const live = async () => {
+      for (let beat = 0; beat < 5; beat++)
+        await wait(3000).then(() => cluster.result(kafka.heartbeat()));
+    };
+    await wait(1000);
+    await cluster.result(kafka.join());
+    await live();
+    expect(await gauges()).toEqual({});
+
+    await cluster.fill(2);
+    await live();
+    expect(await gauges()).toMatchObject({ lag: 2, members: 1 });
+    expect((await gauges())["stalled_seconds"]).toBeCloseTo(15, -1);
+    expect(replica.cursors.assumed()).toMatchObject([
+      { kind: "kafkaGroup", name: "billing", next: 3 },
+    ]);
+    expect(await cluster.result(kafka.offsets())).toEqual({});
+
+    await cluster.result(kafka.commit({ default: 5 }));
+    expect(await gauges()).toMatchObject({ lag: 0, stalled_seconds: 0 });
+    expect(replica.cursors.assumed()).toEqual([]);
+  });
+
+  it("lasts while a Kafka consumer that never committed is silent but connected", async () => {
+    const { cluster, gauges, node, wait } = await started();
+    const connection = cluster.connect(node.nodeId);
+    const kafka = new GroupMember(connection);
+    await wait(1000);
+    await cluster.result(kafka.join());
+
+    await wait(100_000);
+    expect(await gauges()).toMatchObject({ lag: 3, members: 0, unattended: 0 });
+    expect((await gauges())["stalled_seconds"]).toBeGreaterThan(90);
+
+    connection.hangUp();
+    await wait(1000);
+    expect(await gauges()).toEqual({});
+  });
 });
 
 describe("an unused Kafka group", () => {

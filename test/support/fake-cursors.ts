@@ -55,6 +55,10 @@ export class FakeCursors implements CursorsApi {
     return undefined;
   }
 
+  assumed(): never[] {
+    return [];
+  }
+
   activityOf(): undefined {
     return undefined;
   }

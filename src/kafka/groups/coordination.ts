@@ -10,6 +10,7 @@ import { KafkaError } from "../errors.ts";
 import { Coordinator } from "./coordinator.ts";
 import type { Answer, GroupEvent, GroupRequest, GroupView, RequestId, Verdict } from "./events.ts";
 import { decodeRoster, encodeRoster } from "./roster.ts";
+import { Subscriptions } from "./subscriptions.ts";
 
 /** How often expired positions are deleted. */
 const EXPIRY_INTERVAL_MS = 600_000;
@@ -72,6 +73,7 @@ export function notCoordinator(): KafkaError {
 export class RunningCoordinator implements KafkaMemberships {
   readonly term: number;
   readonly positions: KafkaGroupsApi;
+  readonly subscriptions: Subscriptions;
   readonly #ports: Ports;
   readonly #core: Coordinator;
   readonly #waiting = new Map<RequestId, (answer: Answer | undefined) => void>();
@@ -89,6 +91,7 @@ export class RunningCoordinator implements KafkaMemberships {
     // A restored cluster uses terms again, so the name is also random.
     const name = `${String(term).padStart(10, "0")}-${randomHex(ports.random, 8)}`;
     this.#core = new Coordinator(name, this.#sinceMs);
+    this.subscriptions = new Subscriptions(this.#core.groups, () => ports.clock.nowMs());
     for (const roster of positions.rosters()) {
       const stored = decodeRoster(roster.text(), roster.revision);
       if (stored !== undefined) this.#core.restore(stored);
@@ -105,8 +108,7 @@ export class RunningCoordinator implements KafkaMemberships {
 
   membersOf(group: string): readonly KafkaMember[] {
     const members = [...(this.groups.get(group)?.members.values() ?? [])];
-    return members.map(({ joinedMs, profile }) => ({
-      joinedMs,
+    return members.map(({ profile }) => ({
       name: `${profile.clientId.slice(0, CLIENT_ID_SHOWN)}@${profile.clientHost}`,
       topics: [...profile.topics.keys()],
     }));
@@ -159,6 +161,9 @@ export class RunningCoordinator implements KafkaMemberships {
     if (signal.aborted) throw notCoordinator();
     const { promise, resolve } = Promise.withResolvers<Answer | undefined>();
     const ticket = this.#send(request, resolve);
+    if (request.type === "join") {
+      this.subscriptions.joined(request.group, signal, request.memberId === "");
+    }
     const abandon = (): void => {
       if (!this.#waiting.delete(ticket)) return;
       this.#step({ type: "abandoned", group: request.group, ticket });
@@ -195,6 +200,7 @@ export class RunningCoordinator implements KafkaMemberships {
       this.#waiting.delete(answer.ticket);
     }
     if (this.#hasEnded) return;
+    this.subscriptions.follow(event);
 
     // The changed groups are stored in the background. A failure can be ignored here, because any
     // response that depends on a change first calls `store` again and waits for it.
@@ -216,6 +222,8 @@ export class RunningCoordinator implements KafkaMemberships {
   #expireLater(): Cancel {
     return this.#ports.scheduler.after(EXPIRY_INTERVAL_MS, () => {
       this.#cancelExpiry = this.#expireLater();
+      // This forgets the subscriptions that have ended, even if no group has a timer.
+      this.subscriptions.follow({ type: "timer" });
       const byAge = this.#ports.clock.nowMs() >= this.#sinceMs + EXPIRY_GRACE_MS;
       // If this fails, the next round or the next coordinator does the work.
       const { unexpected } = this.#ports.node.defaultLog;

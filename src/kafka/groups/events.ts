@@ -119,7 +119,7 @@ export interface GroupView {
   readonly phase: Phase;
   readonly generation: number;
   readonly protocol: string;
-  readonly members: ReadonlyMap<string, MemberView & { readonly joinedMs: number }>;
+  readonly members: ReadonlyMap<string, MemberView>;
 }
 
 /** The state of a group that an earlier coordinator has stored. */

@@ -19,7 +19,6 @@ interface Member extends MemberView {
   assignment: Uint8Array;
   /** The size of the profile. */
   bytes: number;
-  readonly joinedMs: number;
   heardMs: number;
   /** The request that waits: a join while the group prepares a rebalance, and otherwise a sync. */
   waiting: RequestId | undefined;
@@ -331,7 +330,7 @@ export class Group implements GroupView {
 
 function newMember(id: string, profile: MemberMetadata, heardMs: number): Member {
   const state = { waiting: undefined, isAwaited: true, isNew: true };
-  const times = { joinedMs: heardMs, heardMs, delayedAnswers: 0, answeredMs: -Infinity };
+  const times = { heardMs, delayedAnswers: 0, answeredMs: -Infinity };
   return { id, profile, assignment: NO_BYTES, bytes: bytesOf(profile), ...times, ...state };
 }
 

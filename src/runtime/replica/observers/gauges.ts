@@ -132,7 +132,7 @@ export interface ReplicaStatistics {
 export function groupStatistics(
   state: LogState,
   sources: SourceLogs,
-  cursors: Pick<CursorsApi, "activityOf">,
+  cursors: Pick<CursorsApi, "activityOf" | "assumed">,
 ): Pick<ReplicaStatistics, "groups" | "kafkaUseRatio" | "sourcedGroups"> {
   const each = <Row>(
     rowOf: (cursor: Cursor, topic: string | undefined) => Row | undefined,
@@ -140,9 +140,10 @@ export function groupStatistics(
     const topics = new Map(
       [DEFAULT_LOG, ...state.catalogue.logs].map(({ id, name }) => [id, name]),
     );
-    return mapLazily(state.cursors.all(), ({ id }) => {
+    const assumed = new Map(cursors.assumed().map((cursor) => [cursor.id, cursor]));
+    return mapLazily([...state.cursors.all(), ...assumed.values()], ({ id }) => {
       // A scrape takes many turns, and an old position beside the log's new end would show a lag.
-      const cursor = state.cursors.get(id);
+      const cursor = state.cursors.get(id) ?? assumed.get(id);
       if (cursor === undefined || !isGroup(cursor)) return undefined;
       if (cursor.kind === "group") return rowOf(cursor, undefined);
       const topic = topics.get(cursor.source ?? DEFAULT_LOG.id);

@@ -39,6 +39,12 @@ export interface CursorsApi {
    * Returns all named producers and groups, according to the entries that this node has applied.
    */
   all(): readonly CursorStatus[];
+  /**
+   * On the leader, returns a position for each partition in which a Kafka group is stalled before
+   * its first commit, as {@link measureLags} has found. The log does not store them. Their names
+   * are in plain text, even if `encrypted` is set.
+   */
+  assumed(): readonly Cursor[];
   find(kind: CursorKind, name: string): CursorStatus | undefined;
   /** Whether the name exists. Only a leader that a majority has confirmed answers with false. */
   exists(kind: CursorKind, name: string): Promise<boolean>;
@@ -64,7 +70,9 @@ export interface StampedCursor extends Pick<Cursor, "kind" | "source"> {
 }
 
 /** Returns the reader of the log that a group reads. Throws if that log is not open. */
-export type ReaderOf = (source: SourceId | undefined) => Pick<ReadApi, "locate" | "offsets">;
+export type ReaderOf = (
+  source: SourceId | undefined,
+) => Pick<ReadApi, "locate" | "offsetAtTime" | "offsets">;
 
 /**
  * A named producer or a consumer group that has just begun a new epoch. Calls with its earlier

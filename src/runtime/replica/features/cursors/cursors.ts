@@ -46,6 +46,7 @@ import { GroupCoordinator } from "./group-coordinator.ts";
 import { checkFilter } from "./group-filter.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
 import { LagTimestamps } from "./lag-timestamps.ts";
+import { UncommittedGroups } from "./uncommitted-groups.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
 import { CursorChanges } from "./cursor-changes.ts";
 
@@ -71,6 +72,7 @@ export class Cursors implements CursorsApi {
   readonly #groups = new Map<string, GroupCoordinator>();
   readonly #attendance = new Attendance();
   readonly #unread: LagTimestamps;
+  readonly #uncommitted: UncommittedGroups;
   /** A cache of decrypted names. Lists and metrics would otherwise decrypt thousands each time. */
   readonly #plainNames = new WeakMap<Cursor, string | undefined>();
   #ledSinceMs = 0;
@@ -90,6 +92,7 @@ export class Cursors implements CursorsApi {
     this.#gate = gate;
     this.#consumers = consumers;
     this.#unread = new LagTimestamps(context);
+    this.#uncommitted = new UncommittedGroups(context);
     this.kafkaGroups = new KafkaGroups(context, proposals, consumers);
   }
 
@@ -272,13 +275,24 @@ export class Cursors implements CursorsApi {
     return this.#context.state.cursors.all().map((name) => this.#statusOf(name));
   }
 
+  assumed(): readonly Cursor[] {
+    if (!this.#proposals.open) return [];
+    return this.#uncommitted.all().flatMap(({ attendedMs, cursor }) => {
+      const lagMs = this.#lagMsOf(cursor.id, cursor.next) ?? 0;
+      return stalledMsOf(lagMs, attendedMs) === undefined ? [] : [cursor];
+    });
+  }
+
   find(kind: CursorKind, name: string): CursorStatus | undefined {
     const found = this.#context.state.cursors.find(kind, hashOf(kind, name));
     return found && this.#statusOf(found);
   }
 
   async exists(kind: CursorKind, name: string): Promise<boolean> {
-    const isKnown = () => this.#context.state.cursors.withHash(hashOf(kind, name)).length > 0;
+    const hash = hashOf(kind, name);
+    const isKnown = () =>
+      this.#context.state.cursors.withHash(hash).length > 0 ||
+      this.assumed().some((one) => one.hash === hash);
     // An empty change waits for the changes before it, and confirms the leadership.
     if (!isKnown()) await this.#changes.propose(() => []);
     return isKnown();
@@ -294,14 +308,20 @@ export class Cursors implements CursorsApi {
   }
 
   async measureLags(readerOf: ReaderOf, pace: Pace): Promise<void> {
-    if (this.#proposals.open) await this.#unread.refresh(readerOf, pace);
+    if (!this.#proposals.open) return;
+    await this.#uncommitted.refresh(this.kafkaGroups.subscriptions, readerOf, pace);
+    const assumed = this.#uncommitted.all().map(({ cursor }) => cursor);
+    await this.#unread.refresh(readerOf, pace, assumed);
   }
 
   activityOf(id: number, range: ReadRange): GroupActivity | undefined {
-    const group = this.#context.state.cursors.get(id);
+    const assumed = this.#uncommitted.get(id);
+    const group = assumed?.cursor ?? this.#context.state.cursors.get(id);
     if (!this.#proposals.open || group === undefined || !isGroup(group)) return undefined;
 
-    const { attendedMs, isPresent, members } = this.#membersOf(group);
+    const presence = this.#membersOf(group);
+    const { attendedMs } = assumed ?? presence;
+    const { members } = presence;
     // `stopped` is set if the log has lost records that the group had read, as in a restore from a
     // backup. The group's position is then invalid, so no lag can be computed.
     if (group.stopped === true) return { members, unattended: false };
@@ -310,16 +330,23 @@ export class Cursors implements CursorsApi {
     if (lag === 0) return { members, lagMs: 0, unattended: false };
 
     const nowMs = this.#context.clock.wallMs();
-    const timestamp = this.#unread.timestampOf(id, group.next + lost);
-    const lagMs = timestamp === undefined ? undefined : Math.max(0, Math.round(nowMs - timestamp));
+    const lagMs = this.#lagMsOf(id, group.next + lost);
     // A recent offset commit also counts as activity, because a Kafka consumer can read without
     // joining the group.
     const idleMs = Math.min(nowMs - group.usedMs, lagMs ?? Number.POSITIVE_INFINITY);
-    const unattended = !isPresent && idleMs >= UNATTENDED_AFTER_MS;
+    const unattended =
+      !presence.isPresent && assumed === undefined && idleMs >= UNATTENDED_AFTER_MS;
 
     const unmovedMs = nowMs - this.#context.state.cursors.movedMs(group);
     const stalledMs = unattended ? undefined : stalledMsOf(unmovedMs, lagMs ?? 0, attendedMs);
     return { members, lagMs, unattended, ...(stalledMs !== undefined && { stalledMs }) };
+  }
+
+  /** Returns the age of the record at `offset`, which the group `id` reads next, if it is known. */
+  #lagMsOf(id: number, offset: number): number | undefined {
+    const timestamp = this.#unread.timestampOf(id, offset);
+    if (timestamp === undefined) return undefined;
+    return Math.max(0, Math.round(this.#context.clock.wallMs() - timestamp));
   }
 
   /**
@@ -335,16 +362,20 @@ export class Cursors implements CursorsApi {
       return { members, isPresent: liveCount(members) > 0, attendedMs };
     }
 
+    const { subscriptions } = this.kafkaGroups;
     const all = this.kafkaGroups.membersOf(groupName);
-    if (all.length === 0) return { members: [], isPresent: false, attendedMs: 0 };
+    const [lastTopic] = subscriptions?.topicsOf(groupName) ?? [];
+    if (all.length === 0 && lastTopic === undefined) {
+      return { members: [], isPresent: false, attendedMs: 0 };
+    }
 
     const { logs } = this.#context.state.catalogue;
     const { topic } = partitionOf((logs.find(({ id }) => id === group.source) ?? DEFAULT_LOG).name);
     const subscribed = all.filter(({ topics }) => topics.includes(topic));
     const members = subscribed.map(({ name }): GroupMemberInfo => ({ name, state: "subscribed" }));
-    const attendedMs = nowMs - Math.min(nowMs, ...subscribed.map(({ joinedMs }) => joinedMs));
-    // The group has members, so it counts as present even if none of them subscribes to this topic.
-    return { members, isPresent: true, attendedMs };
+    const attendedMs = nowMs - (subscriptions?.attendanceOf(groupName, topic)?.sinceMs ?? nowMs);
+    // A group with members counts as present even if none of them subscribes to this topic.
+    return { members, isPresent: all.length > 0, attendedMs };
   }
 
   #endGroup(name: string, why: string): void {
@@ -366,7 +397,7 @@ export class Cursors implements CursorsApi {
   }
 
   #nameOf(cursor: Cursor): string | undefined {
-    if (!cursor.encrypted) return cursor.name;
+    if (!cursor.encrypted || this.#uncommitted.get(cursor.id) !== undefined) return cursor.name;
     const name = this.#plainNames.get(cursor) ?? plainName(this.#context, cursor);
     this.#plainNames.set(cursor, name);
     return name;

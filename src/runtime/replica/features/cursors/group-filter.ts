@@ -13,8 +13,8 @@ export interface GroupFilter {
 const ALL = "all";
 
 /**
- * Returns the text by which filters are stored and compared. It has only a hash of the keys, because
- * a key can be long, and must not outlive the erasure of its records.
+ * Returns the text by which filters are stored and compared. It has only a hash of the keys,
+ * because a key can be long, and must not outlive the erasure of its records.
  */
 export function filterText({ key, keyPrefix }: GroupFilter): string {
   if (key === undefined) return keyPrefix === undefined ? ALL : `prefix ${digestOf(keyPrefix)}`;

@@ -91,11 +91,24 @@ export interface KafkaMember {
   readonly name: string;
   /** The names of the topics to which the member subscribes. */
   readonly topics: readonly string[];
-  /** The monotonic time at which this coordinator first knew the member. */
-  readonly joinedMs: number;
+}
+
+export interface KafkaAttendance {
+  /** The monotonic time since which the group has had a consumer for the topic. */
+  readonly sinceMs: number;
+  /** How long its consumer has kept restarting or has been silent. It is 0 if all is well. */
+  readonly troubledMs: number;
+}
+
+/** The topics for which Kafka groups have a consumer, or had one a moment ago. */
+export interface KafkaSubscriptions {
+  names(): Iterable<string>;
+  topicsOf(group: string): Iterable<string>;
+  attendanceOf(group: string, topic: string): KafkaAttendance | undefined;
 }
 
 export interface KafkaMemberships {
+  readonly subscriptions: KafkaSubscriptions;
   membersOf(group: string): readonly KafkaMember[];
   /** Returns the group's members for storing, or undefined if there is nothing to store. */
   rosterOf(group: string): Roster | undefined;

@@ -30,6 +30,7 @@ import type {
   KafkaMember,
   KafkaMemberships,
   KafkaPosition,
+  KafkaSubscriptions,
   Roster,
 } from "./kafka-groups-api.ts";
 import { PositionQuota } from "./position-quota.ts";
@@ -370,6 +371,10 @@ export class KafkaGroups implements KafkaGroupsApi {
 
   attach(coordinator: KafkaMemberships | undefined): void {
     this.#coordinator = coordinator;
+  }
+
+  get subscriptions(): KafkaSubscriptions | undefined {
+    return this.#coordinator?.subscriptions;
   }
 
   membersOf(group: string): readonly KafkaMember[] {

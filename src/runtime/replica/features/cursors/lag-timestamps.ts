@@ -47,16 +47,20 @@ export class LagTimestamps {
     return found.offset === offset || isFresh ? found.timestamp : undefined;
   }
 
-  /** Updates the timestamps, waiting only briefly. Slow lookups finish in the background. */
-  async refresh(readerOf: ReaderOf, pace: Pace): Promise<void> {
+  /**
+   * Updates the timestamps, waiting only briefly. Slow lookups finish in the background.
+   * @param assumed further positions, which the log does not store
+   */
+  async refresh(readerOf: ReaderOf, pace: Pace, assumed: readonly Cursor[]): Promise<void> {
     const { clock, state } = this.#context;
     this.#refreshBeganMs = clock.nowMs();
+    const assumedIds = new Set(assumed.map(({ id }) => id));
     for (const id of this.#found.keys()) {
       if (pace.isDue()) await pace.nextTurn();
-      if (state.cursors.get(id) === undefined) this.#found.delete(id);
+      if (state.cursors.get(id) === undefined && !assumedIds.has(id)) this.#found.delete(id);
     }
 
-    for (const group of state.cursors.all().filter(isGroup)) {
+    for (const group of [...state.cursors.all().filter(isGroup), ...assumed]) {
       if (pace.isDue(STEPS_PER_LOOKUP)) await pace.nextTurn();
       this.#lookups.start(
         group.id,

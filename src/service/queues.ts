@@ -132,7 +132,16 @@ export async function retryJobs(
 ): Promise<WireChangedJobs> {
   checkJobs(offsets, parked || delayed || failed, "give offsets, or set parked, delayed or failed");
   const logStartOffset = await startOfSource(context, queue);
-  const command = { kind: "retry", offsets, parked, delayed, failed, logStartOffset } as const;
+  const reader = () => readerOfSource(context, queue);
+  const command = {
+    kind: "retry",
+    offsets,
+    parked,
+    delayed,
+    failed,
+    logStartOffset,
+    reader,
+  } as const;
   return { count: await context.log.replica().queues.command(queue, command) };
 }
 
@@ -143,7 +152,8 @@ export async function dropJobs(
 ): Promise<WireChangedJobs> {
   checkJobs(offsets, parked || lost, "give offsets, or set parked or lost");
   const logStartOffset = lost ? await startOfSource(context, queue) : 0;
-  const command = { kind: "drop", offsets, parked, lost, logStartOffset } as const;
+  const reader = () => readerOfSource(context, queue);
+  const command = { kind: "drop", offsets, parked, lost, logStartOffset, reader } as const;
   return { count: await context.log.replica().queues.command(queue, command) };
 }
 
@@ -179,13 +189,17 @@ export async function deleteQueue(
 }
 
 /** Returns the oldest offset of a queue's source. The command itself refuses an unknown queue. */
-async function startOfSource({ log, node }: ServiceContext, name: string): Promise<number> {
-  await confirmLeader(log);
+async function startOfSource(context: ServiceContext, name: string): Promise<number> {
+  await confirmLeader(context.log);
+  if (context.log.replica().queues.find(name) === undefined) return 0;
+  return (await readerOfSource(context, name).offsets("linearizable")).logStartOffset;
+}
+
+function readerOfSource({ log, node }: ServiceContext, name: string): ReturnType<SourceReader> {
   const { queue } = log.replica().queues.find(name) ?? {};
-  if (queue === undefined) return 0;
-  const source = sourceLog(node, queue.definition.source ?? log.id);
+  const source = sourceLog(node, queue?.definition.source ?? log.id);
   if (source === undefined) throw deletedSource(name, "queue");
-  return (await source.replica().reader.offsets("linearizable")).logStartOffset;
+  return source.replica().reader;
 }
 
 function checkJobs(offsets: readonly number[], selects: boolean, hint: string): void {

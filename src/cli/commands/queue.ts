@@ -131,13 +131,7 @@ export const retry = defineCommand({
     const count = await withLog(args, async ({ admin }) => {
       // The jobs are counted before the retry, because a retried job may fail again at once and so
       // change the counts.
-      const {
-        lag = 0,
-        parked = 0,
-        paused = false,
-        running = 0,
-        waiting = 0,
-      } = (await infoOf(admin, args.queue)) ?? {};
+      const { parked = 0, paused = false } = (await infoOf(admin, args.queue)) ?? {};
       const retried = await admin.retryJobs(args.queue, jobs);
 
       const tell = (text: string): void => say(withLogFlag(`balsa: ${text}`, givenLog(args)));
@@ -145,12 +139,10 @@ export const retry = defineCommand({
       if (jobs === "failed" && parked > 0) {
         tell(`left out ${pluralize(parked, "parked job")}; ${parkedAdvice(args.queue)}`);
       }
-      const unopened = lag - running - waiting - parked;
-      if (jobs === "delayed" && unopened > 0) {
-        tell(
-          `left out ${pluralize(unopened, "job")} that the queue has not opened yet; ` +
-            "it opens jobs while a worker has a free place",
-        );
+      const after = jobs === "delayed" ? await infoOf(admin, args.queue) : undefined;
+      const unopened = after ? after.lag - after.running - after.waiting - after.parked : 0;
+      if (unopened > 0) {
+        tell(`left out ${pluralize(unopened, "job")} for which the queue has no room yet`);
       }
       if (paused) tell(`the queue is paused; ${pausedAdvice(args.queue)}`);
       return retried;
@@ -174,7 +166,7 @@ async function infoOf(admin: Admin, name: string): Promise<QueueInfo | undefined
 export const drop = defineCommand({
   details:
     "A dropped job is never done, and a running one is taken from its worker. Its record stays\n" +
-    "in the log. If one of the jobs is not open, nothing changes.",
+    "in the log. If one of the jobs is closed or does not exist, nothing changes.",
   positionals: { queue, offset },
   flags: {
     parked: { type: "boolean", describe: "All parked jobs" },

@@ -111,7 +111,7 @@ export interface QueueAdmin {
   /**
    * Closes jobs without running them, and resolves with their number. `"lost"` means the jobs whose
    * records retention, a restore or a rescue has deleted, and lets a stopped queue continue.
-   * @throws LogError INVALID_ARGUMENT if one of the jobs is not open; then nothing changes
+   * @throws LogError INVALID_ARGUMENT if a job is closed or does not exist; then none is dropped
    */
   dropJobs(
     queue: string,

@@ -719,7 +719,9 @@ export interface RetryJobsRequest {
 
 export interface DropJobsRequest {
   readonly queue: string;
-  /** The offsets of open jobs. If one is not open, nothing changes. A running job is taken away. */
+  /**
+   * If one of these jobs is closed or does not exist, nothing changes. A running job is taken away.
+   */
   readonly offsets: readonly number[];
   /** If true, all parked jobs (those set aside after their last attempt) are dropped. */
   readonly parked: boolean;

@@ -164,12 +164,12 @@ function namedJobs({ jobs }: Queue, { offsets }: Retry | Drop, name: string): Op
     if (job !== undefined) return job;
     throw new LogError("INVALID_ARGUMENT", `there is no open job with the offset ${offset}`, {
       hint:
-        "it is closed or has not begun: " +
+        "it is closed, its record does not exist, or the queue is stopped: " +
         `\`balsa queue describe ${nameInCommand(name)}\` shows the open jobs`,
     });
   });
 }
 
-function emptyDeal({ id, next }: Queue): Deal {
+export function emptyDeal({ id, next }: Queue): Deal {
   return { control: "deal", id, close: {}, release: [], open: [], next, give: [] };
 }

@@ -20,6 +20,7 @@ import { deletedQueue } from "./queue-errors.ts";
 import { QueueTexts } from "../encryption/stored-texts.ts";
 import type { ReportedOutcome, QueueCommand, SourceReader } from "./queues-api.ts";
 import { planRound } from "./round.ts";
+import { openJobsOf } from "./unopened-jobs.ts";
 
 /** The pause after the log has refused an entry, unless the error asks for a longer one. */
 const REFUSED_PAUSE_MS = 20;
@@ -68,6 +69,7 @@ export class JobDispatcher {
   readonly #name: string;
   readonly #texts: QueueTexts;
   readonly #commands: RunningCommand[] = [];
+  readonly #life = new AbortController();
   #schedule: JobSchedule;
   #reader: SourceReader | undefined;
   /** The records of the jobs. Undefined while no worker is connected. */
@@ -131,16 +133,41 @@ export class JobDispatcher {
     return first === job.offset ? undefined : first;
   }
 
-  command(command: QueueCommand): Promise<number> {
-    const done = Promise.withResolvers<number>();
+  async command(command: QueueCommand): Promise<number> {
+    await openJobsOf(command, {
+      queue: this.#queue,
+      name: this.#name,
+      signal: this.#life.signal,
+      room: () => Math.max(0, this.#maxOpenJobs - this.#queue.jobs.size),
+      append: (plan) => {
+        const next = () => {
+          const turn = {
+            keys: this.#schedule.keys,
+            logMs: this.#logMs,
+            roundJobs: this.#roundJobs,
+          };
+          return { value: { control: plan(turn), count: 0, isLast: true } };
+        };
+        return this.#enqueue({ next });
+      },
+    });
+
     const limits = { name: this.#name, logMs: this.#logMs, roundJobs: this.#roundJobs };
-    this.#commands.push({ entries: planCommand(this.#queue, command, limits), count: 0, done });
+    return await this.#enqueue(planCommand(this.#queue, command, limits));
+  }
+
+  /** Appends the entries between the rounds, and resolves with the number of changed jobs. */
+  #enqueue(entries: RunningCommand["entries"]): Promise<number> {
+    this.#life.signal.throwIfAborted();
+    const done = Promise.withResolvers<number>();
+    this.#commands.push({ entries, count: 0, done });
     this.#wake();
     return done.promise;
   }
 
   end(reason: LogError): void {
     this.#hasEnded = true;
+    this.#life.abort(reason);
     this.#cancelTimer?.();
     this.#stopReading();
     this.pool.end(reason);
@@ -170,6 +197,10 @@ export class JobDispatcher {
   get #logMs(): number {
     const { log, time } = this.#context;
     return time.nowMs(log.tail.timestamp);
+  }
+
+  get #maxOpenJobs(): number {
+    return Math.min(this.#queue.settings.window, this.#context.budgets.jobs.limitOf(this.#queue));
   }
 
   get #roundJobs(): number {
@@ -226,7 +257,7 @@ export class JobDispatcher {
       records: this.#records,
       nowMs,
       logMs,
-      maxOpenJobs: Math.min(this.#queue.settings.window, budgets.jobs.limitOf(this.#queue)),
+      maxOpenJobs: this.#maxOpenJobs,
       room: stateRoom(state.queues.all(), this.#queue),
       roundBytes: budgets.limits.roundBytes,
       roundJobs: this.#roundJobs,

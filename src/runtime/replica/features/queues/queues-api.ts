@@ -137,6 +137,8 @@ interface JobSelection {
   readonly parked: boolean;
   /** The offset of the oldest record in the source log, from which the queue reads its jobs. */
   readonly logStartOffset: number;
+  /** Reads that log, if the command means jobs that the queue has not opened yet. */
+  readonly reader: SourceReader;
 }
 
 export type QueueCommand =

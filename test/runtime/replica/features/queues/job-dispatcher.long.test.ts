@@ -191,7 +191,8 @@ describe("The leader of a queue", () => {
     const worker = await RawWorker.join(cluster, { maxAttempts: 1 });
     worker.report(0, "bad");
     await settle();
-    const retry = { kind: "retry", offsets: [], parked: true, logStartOffset: 0 } as const;
+    const reader = () => expect.unreachable();
+    const retry = { kind: "retry", offsets: [], parked: true, logStartOffset: 0, reader } as const;
     expect(await cluster.result((await queues()).command("jobs", retry))).toBe(1);
     await settle();
     expect(worker.seen).toEqual(["0#1", "0#2"]);

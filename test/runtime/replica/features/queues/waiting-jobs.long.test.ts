@@ -20,6 +20,8 @@ const RETRY = {
   logStartOffset: 0,
 } as const;
 
+type Retry = Omit<Extract<QueueCommand, { kind: "retry" }>, "reader">;
+
 async function started(options: Partial<SimulationOptions> = {}) {
   const cluster = await SmallCluster.started(1, {}, { segmentBytes: 1 << 20, ...options });
   const replica = async () => (await cluster.leadingLog()).replica();
@@ -40,8 +42,10 @@ async function started(options: Partial<SimulationOptions> = {}) {
     await settle();
     return cluster.simulation.time.clock(() => 0).wallMs();
   };
-  const command = async (order: QueueCommand) =>
-    cluster.result((await replica()).queues.command("jobs", order));
+  const command = async (order: QueueCommand | Retry) => {
+    const { queues, reader } = await replica();
+    return cluster.result(queues.command("jobs", { ...order, reader: () => reader }));
+  };
   const failOver = async () => {
     const host = cluster.host((await cluster.leader()).nodeId);
     cluster.simulation.kill(host);

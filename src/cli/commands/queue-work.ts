@@ -264,7 +264,7 @@ async function workOn(
   const input = { queue: name, log: source ?? log.name, asJson: args.jobJson };
   const handle = async (job: Job): Promise<readonly AppendInput[]> => {
     try {
-      const stdout = await processes.run(jobInputOf(job, input), laneOf(job, args), job.signal);
+      const stdout = await processes.run(jobInputOf(job, input), job.offset, job.signal);
       return await resultsIn(stdout, args);
     } catch (thrown) {
       throw thrown instanceof CommandFailure ? errorForExitCode(thrown, job, args) : thrown;
@@ -305,15 +305,6 @@ async function workOn(
 
   if (failure !== undefined) throw failure;
   return await emptied;
-}
-
-/**
- * Returns the same string for jobs whose commands must run one after the other. If the queue is
- * ordered by key, those are the jobs with the same key. Otherwise they are the attempts at one job.
- */
-function laneOf({ key, offset }: Job, { order }: Arguments): string {
-  if (order === undefined || key === null) return `offset ${offset}`;
-  return `key ${Buffer.from(key).toString("latin1")}`;
 }
 
 /**

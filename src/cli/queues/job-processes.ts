@@ -35,7 +35,7 @@ export class CommandFailure extends Error {
 }
 
 interface Run {
-  readonly lane: string;
+  readonly offset: number;
   readonly ended: Promise<unknown>;
 }
 
@@ -81,15 +81,14 @@ export class JobProcesses implements AsyncDisposable {
 
   /**
    * Runs the command for one job. Resolves with the command's stdout if it exits with 0.
-   * @param lane the command starts only after the earlier commands of this lane have ended
+   * @param offset the command starts only after the earlier commands for this job have ended
    * @param taken aborts when the leader takes the job away, which ends the command
    * @throws Error with the text that becomes the job's last error
    */
-  async run(input: JobInput, lane: string, taken: AbortSignal): Promise<Buffer> {
-    // Commands with the same `lane` (the job's key in an ordered queue, or else its offset) must
-    // not overlap, so the new command waits for earlier ones. An earlier command may still be
-    // exiting if the leader has taken its job away from this worker and assigned the next job.
-    const earlier = [...this.#runs.values()].filter((run) => run.lane === lane);
+  async run(input: JobInput, offset: number, taken: AbortSignal): Promise<Buffer> {
+    // An earlier command may still be exiting if the leader has taken its job from this worker, and
+    // has assigned it again.
+    const earlier = [...this.#runs.values()].filter((run) => run.offset === offset);
     await Promise.allSettled(earlier.map(({ ended }) => ended));
     taken.throwIfAborted();
     if (this.#ended !== undefined) throw this.#ended;
@@ -101,7 +100,7 @@ export class JobProcesses implements AsyncDisposable {
     const id = randomUUID();
     this.#guard.tell(`starting ${id}`);
     const run = this.#run(id, input, end);
-    this.#runs.set(end, { lane, ended: run });
+    this.#runs.set(end, { offset, ended: run });
 
     const { timeoutMs } = this.#options;
     const expire = (): void => end.abort(new Error(`it did not end within ${timeoutMs} ms`));

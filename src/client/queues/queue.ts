@@ -2,6 +2,7 @@ import { invalid, LogError } from "../../common/errors.ts";
 import { WORKER_DEFAULTS } from "../../common/limits.ts";
 import { Scope } from "../../common/scope.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
+import { BusyKeys } from "./busy-keys.ts";
 import { DeadLetters } from "./dead-letters.ts";
 import { sourceContext } from "../groups/group-source.ts";
 import type { Job } from "./job.ts";
@@ -85,6 +86,8 @@ export class LogQueue<V> implements Queue<V> {
   readonly #options: QueueOptions<V>;
   readonly #workers = new OpenWorkers("queue");
   readonly #workersOfClient: OpenWorkers;
+  /** The workers share it, because a handler may outlive the call of `work` that began it. */
+  readonly #keys: BusyKeys | undefined;
   /** The search for a start that depends on the log's end, until the first worker takes it. */
   #earlyStart: EarlyStart<number> | undefined;
 
@@ -101,6 +104,7 @@ export class LogQueue<V> implements Queue<V> {
     this.#source = sourceContext(context, options.source);
     this.#options = { ...options };
     this.#workersOfClient = workersOfClient;
+    this.#keys = options.order === "key" ? new BusyKeys(context.clock) : undefined;
 
     const { from = "start" } = options;
     if (dependsOnEnd(from)) {
@@ -148,7 +152,13 @@ export class LogQueue<V> implements Queue<V> {
       onNotice: options.onNotice,
     });
 
-    const worker: Worker<V> = new Worker(this.#context, settings, runner, options.maxOutageMs);
+    const worker: Worker<V> = new Worker(
+      this.#context,
+      settings,
+      runner,
+      this.#keys,
+      options.maxOutageMs,
+    );
     await worker.run(stop);
   }
 

@@ -10,6 +10,7 @@ import type {
 } from "../../wire/messages/log-messages.ts";
 import { LeaderLivenessCheck } from "../producer/append-stream.ts";
 import type { ClientContext } from "../connection/calls.ts";
+import type { BusyKeys } from "./busy-keys.ts";
 import { HeldJob } from "./job.ts";
 import type { JobRunner } from "./job-runner.ts";
 import { Outage } from "./outage.ts";
@@ -35,6 +36,8 @@ export class Worker<V> {
   readonly #context: ClientContext;
   #settings: WorkerSettings;
   readonly #runner: JobRunner<V>;
+  /** Undefined unless the queue is ordered by key. */
+  readonly #keys: BusyKeys | undefined;
   readonly #retries: Retries;
   /**
    * How long the worker waits for the log to have a leader before it gives up. This limit applies
@@ -71,6 +74,7 @@ export class Worker<V> {
     context: ClientContext,
     settings: WorkerSettings,
     runner: JobRunner<V>,
+    keys: BusyKeys | undefined,
     maxOutageMs: number = context.policy.maxOutageMs,
   ) {
     this.#context = context;
@@ -78,6 +82,7 @@ export class Worker<V> {
     // first answer is lost, the worker can reconnect with the same id and keep its jobs.
     this.#settings = { ...settings, newWorkerId: randomInteger(context.random, 1, 2 ** 48) };
     this.#runner = runner;
+    this.#keys = keys;
     const limits = { timeLimitMs: context.policy.maxElapsedMs, maxPauseMs: settings.leaseMs / 4 };
     this.#retries = new Retries(context, "leader", limits);
     this.#maxOutageMs = maxOutageMs;
@@ -301,7 +306,7 @@ export class Worker<V> {
 
   async #runJob(job: HeldJob): Promise<void> {
     if (job.isTaken) return;
-    const outcome = await this.#runner.run(job);
+    const outcome = await (this.#keys?.run(job, this.#runner) ?? this.#runner.run(job));
     if (job.isTaken) return;
     job.outcome = outcome;
     this.#running.delete(job);

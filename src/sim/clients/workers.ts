@@ -107,7 +107,7 @@ export class JobWorker extends QueueProgram {
     return cleanupPolicy === "delete" ? drawn : undefined;
   }
 
-  async #behave({ host }: Run, { attempt, offset }: Job, leaseMs: number): Promise<void> {
+  async #behave({ host }: Run, { attempt, offset, signal }: Job, leaseMs: number): Promise<void> {
     const trouble = troubleOf(this.work.fateOf(offset));
     const has = (wanted: "throws" | "hangs"): boolean =>
       trouble === wanted || (trouble === `${wanted} once` && attempt === 1);
@@ -121,7 +121,12 @@ export class JobWorker extends QueueProgram {
     }
     if (trouble === "blocks" && attempt === 1) await host.stall(1.5 * leaseMs);
     if (trouble === "kills") host.process.end();
-    if (trouble === "kills" || has("hangs")) await new Promise(() => undefined);
+    if (trouble === "kills") await new Promise(() => undefined);
+    if (!has("hangs")) return;
+
+    // A handler that never ended would hold back its key for as long as its worker lives.
+    if (!signal.aborted) await new Promise((taken) => signal.addEventListener("abort", taken));
+    await host.sleep(randomInteger(this.random, 1, JOB_TIMEOUT_MS));
   }
 }
 

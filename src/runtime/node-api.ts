@@ -111,7 +111,7 @@ export interface NodeApi {
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;
   readonly incoming: IncomingApi;
-  /** Whether this node or a member has known a program that builds its state from the default log. */
+  /** Whether any member has known a program that builds its state from the default log. */
   readonly hasStateMachine: boolean;
   readonly limits: NodeLimits;
   readonly processor: ProcessorLoad;

@@ -138,7 +138,8 @@ export class WaitingFiles {
    */
   #erasures(): string {
     const purges = this.#namedLogs().map((log) => log.recoveredReplica?.state.purge?.index ?? 0);
-    return `${this.#catalogue?.deletions?.count ?? 0} ${purges.reduce<number>((sum, one) => sum + one, 0)}`;
+    const deletions = this.#catalogue?.deletions?.count ?? 0;
+    return `${deletions} ${purges.reduce<number>((sum, one) => sum + one, 0)}`;
   }
 
   #forgetGone(keys: Iterable<string>): void {

@@ -336,6 +336,11 @@ describe("the access file", () => {
     expect([...revoked]).toEqual(["0ABC"]);
   });
 
+  it("revokes the certificates of every line that begins with revoked", () => {
+    const text = "revoked:\nrevoked: [leaf:1A]\nclients:\nrevoked:\n  - 1B\nrevoked: [1C, 1B]";
+    expect([...parseAccess("access.yaml", text).revoked]).toEqual(["leaf:1A", "1B", "1C"]);
+  });
+
   it.each([
     ["", 0],
     ["clients:\n", 0],
@@ -345,7 +350,12 @@ describe("the access file", () => {
       `tokens:\n  ci:\n    sha256: ${"a".repeat(64)}\n    rights: []\n    expires:`,
       "access.yaml:5: tokens.expires: is not a date such as 2027-01-31",
     ],
-    ["revoked: [1A]\nrevoked: [1B]", "access.yaml:2: the key of line 1 is there twice"],
+    ["clients:\n  alice: [read]\nanonymous:\nclients:\nclients:\n  bob: [read]", 2],
+    ["anonymous: [read]\nanonymous: []", "access.yaml:2: the key of line 1 is there twice"],
+    [
+      "clients:\n  bob: [admin]\nclients:\n  bob: [read]",
+      "access.yaml:4: the key of line 2 is there twice",
+    ],
     [`tokens:\n  ci: { sha256: ${"a".repeat(64)} }`, "access.yaml:2: tokens.rights: is missing"],
     ["clients:\n  alice: [reed]", `access.yaml:2: clients: ${RIGHT_FORMS}`],
     ["clients:\n  alice: [metrics:orders]", `access.yaml:2: clients: ${RIGHT_FORMS}`],

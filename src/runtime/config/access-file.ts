@@ -58,7 +58,12 @@ const schema = z.strictObject(
   "the keys are clients, tokens, anonymous and revoked",
 );
 
-const FORMAT = { schema, keys: [...Object.keys(schema.shape), ...Object.keys(token.shape)] };
+const FORMAT = {
+  schema,
+  keys: [...Object.keys(schema.shape), ...Object.keys(token.shape)],
+  // A second list of rights may be meant to replace the first, so only revocations add up.
+  joinedLists: ["revoked"],
+};
 
 /** @throws LogError INVALID_ARGUMENT naming file, line and mistake */
 export async function readAccessFile(path: string): Promise<AccessRules> {

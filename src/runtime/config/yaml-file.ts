@@ -68,8 +68,13 @@ const SYNTAX_MISTAKES: Readonly<Partial<Record<ErrorCode, string>>> = {
   MULTILINE_IMPLICIT_KEY: "is not `key: value`, with a space after the colon",
 };
 
-/** Parses one YAML document within the limits above. @throws YamlMistake */
-export function parseYaml(text: string): YamlNode {
+/**
+ * Parses one YAML document within the limits above. People paste pieces of the manual into their
+ * files, so a section of the top level may come again, and adds its keys to the first one.
+ * @param joinedLists the keys of the top level whose lists may be continued in the same way
+ * @throws YamlMistake
+ */
+export function parseYaml(text: string, joinedLists: readonly string[] = []): YamlNode {
   const lines = new LineCounter();
   const lineAt = (offset: number) => lines.linePos(offset).line;
   // `uniqueKeys` is off because it takes quadratic time. `TreeBuilder` finds duplicate keys.
@@ -85,7 +90,7 @@ export function parseYaml(text: string): YamlNode {
       throw new YamlMistake(lineAt(tag.pos[0]), "tags (!name) have no meaning here; use quotes");
     }
 
-    const node = new TreeBuilder(lineAt).build(contents, 1);
+    const node = new TreeBuilder(lineAt, contents, joinedLists).build(contents, 1);
     if (node.type === "empty") continue;
     if (found.type !== "empty") {
       throw new YamlMistake(node.line, "a second document begins; remove the line with ---");
@@ -131,11 +136,19 @@ function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
 /** Turns the parser's nodes into {@link YamlNode}s, and counts what aliases expand to. */
 class TreeBuilder {
   readonly #lineAt: (offset: number) => number;
+  readonly #top: ParsedNode | null;
+  readonly #joinedLists: readonly string[];
   readonly #anchors = new Map<string, { readonly node: YamlNode; readonly length: number }>();
   #length = 0;
 
-  constructor(lineAt: (offset: number) => number) {
+  constructor(
+    lineAt: (offset: number) => number,
+    top: ParsedNode | null,
+    joinedLists: readonly string[],
+  ) {
     this.#lineAt = lineAt;
+    this.#top = top;
+    this.#joinedLists = joinedLists;
   }
 
   build(parsed: ParsedNode | null, lineOfKey: number): YamlNode {
@@ -164,17 +177,13 @@ class TreeBuilder {
     }
 
     if (isMap(parsed)) {
-      const entries = new Map<string, YamlEntry>();
-      for (const pair of parsed.items) {
+      const pairs = parsed.items.map((pair): Pair => {
         const key = this.build(pair.key, line);
         if (key.type !== "text") throw new YamlMistake(key.line, "a key must be a name");
-        const other = entries.get(key.text);
-        if (other !== undefined) {
-          throw new YamlMistake(key.line, `the key of line ${other.line} is there twice`);
-        }
-        entries.set(key.text, { line: key.line, value: this.build(pair.value, key.line) });
-      }
-      return { type: "map", line, entries };
+        return [key.text, { line: key.line, value: this.build(pair.value, key.line) }];
+      });
+      const isTop = parsed === this.#top;
+      return mapOf(line, isTop ? withJoinedSections(pairs, this.#joinedLists) : pairs);
     }
 
     if (!isScalar(parsed) || parsed.value === null) return { type: "empty", line };
@@ -193,23 +202,60 @@ class TreeBuilder {
   }
 }
 
+type Pair = readonly [key: string, entry: YamlEntry];
+
+/** @throws YamlMistake if a key comes twice, because one of its values would be lost */
+function mapOf(line: number, pairs: readonly Pair[]): YamlNode {
+  const entries = new Map<string, YamlEntry>();
+  for (const [key, entry] of pairs) {
+    const other = entries.get(key);
+    if (other !== undefined) {
+      throw new YamlMistake(entry.line, `the key of line ${other.line} is there twice`);
+    }
+    entries.set(key, entry);
+  }
+  return { type: "map", line, entries };
+}
+
+/** Joins the maps that have the same key, and the lists of `joinedLists`. Other pairs stay. */
+function withJoinedSections(pairs: readonly Pair[], joinedLists: readonly string[]): Pair[] {
+  return [...Map.groupBy(pairs, ([key]) => key)].flatMap(([key, same]): Pair[] => {
+    const filled = same.map(([, entry]) => entry).filter(({ value }) => value.type !== "empty");
+    const values = filled.map(({ value }) => value);
+    const line = filled[0]?.line;
+    if (same.length === 1 || line === undefined) return same.slice(0, 1);
+
+    if (values.every((value) => value.type === "map")) {
+      const inner = values.flatMap(({ entries }) => [...entries]);
+      return [[key, { line, value: mapOf(line, inner) }]];
+    }
+    if (joinedLists.includes(key) && values.every((value) => value.type === "list")) {
+      const items = values.flatMap((value) => value.items);
+      return [[key, { line, value: { type: "list", line, items } }]];
+    }
+    return same;
+  });
+}
+
 /** The description of one kind of YAML file, such as the access file. */
 export interface YamlFormat<Content> {
   /** The schema of the content. It receives every scalar as a string, and an empty value as "". */
   readonly schema: z.ZodType<Content>;
   /** The keys of the format. Error messages show no other keys, because those may be secrets. */
   readonly keys: readonly string[];
+  /** The keys whose lists mean the same in one line or in several. */
+  readonly joinedLists?: readonly string[];
   readonly hint?: string;
 }
 
 /** @throws LogError INVALID_ARGUMENT naming file, line and mistake */
 export function parseYamlAs<Content>(
-  { schema, keys, hint }: YamlFormat<Content>,
+  { schema, keys, joinedLists, hint }: YamlFormat<Content>,
   path: string,
   text: string,
 ): Content {
   try {
-    const tree = parseYaml(text);
+    const tree = parseYaml(text, joinedLists);
     const found = schema.safeParse(plainOf(tree) || {});
     if (found.success) return found.data;
     throw mistakeOf(tree, found.error.issues, keys);

@@ -1,8 +1,9 @@
-import { createPrivateKey, generateKeyPairSync } from "node:crypto";
+import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
+import { parseAccess } from "../../src/runtime/config/access-file.ts";
 import { balsa } from "./run-balsa.ts";
 
 it("replaces an authority without a key only when asked, and says who is locked out", async () => {
@@ -18,6 +19,26 @@ it("replaces an authority without a key only when asked, and says who is locked 
   expect((await certs("renew", "--only-authority")).stderr).toContain("`balsa certs renew n1 ");
   writeFileSync(join(dir, "n1.crt"), "garbage");
   expect((await certs("renew", "n1")).stderr).toContain("n1.crt: has no valid certificate");
+});
+
+it("keeps each renewed certificate, and prints the line that revokes it", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "balsa-certs-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const certs = (...words: readonly string[]) => balsa(["certs", ...words, "--dir", dir]);
+  const serial = () => new X509Certificate(readFileSync(join(dir, "alice.crt"))).serialNumber;
+  await certs("create", "--client", "alice");
+
+  const serials: string[] = [];
+  let accessFile = "";
+  for (const names of [["alice"], []]) {
+    serials.push(serial());
+    accessFile += (await certs("renew", ...names)).stdout;
+  }
+
+  const { revoked } = parseAccess("access.yaml", accessFile);
+  expect([...revoked]).toEqual(serials.map((one) => `leaf:${one}`));
+  const { stdout } = await balsa(["certs", "list", "--dir", join(dir, "old")]);
+  for (const one of serials) expect(String(stdout)).toContain(one);
 });
 
 it("signs with the authority's key in either format, and explains any other key", async () => {

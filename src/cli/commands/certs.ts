@@ -6,6 +6,7 @@ import { replaceFile, replaceFiles } from "../../common/system-durable-file.ts";
 import { isRight, METRICS_RIGHT, RIGHTS } from "../../runtime/config/rights.ts";
 import { readTextFileSync } from "../../common/system-text-file.ts";
 import { ageText, InvalidValue, parsePath } from "../../common/text/quantity.ts";
+import { printable } from "../../common/text/printable.ts";
 import { certificateName, dayOf, expiryOf } from "../../wire/tls/certificates.ts";
 import type { Authority, IssuedCertificate, Subject } from "../authority.ts";
 import { defineCommand, integer } from "../command.ts";
@@ -20,6 +21,8 @@ const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
 /** Every node certificate includes these hosts, so that it also works on the node's own machine. */
 const LOCAL_HOSTS = ["localhost", "127.0.0.1", "::1"];
+/** The folder for the certificates that were renewed. */
+const OLD_FOLDER = "old";
 const LOST_KEY =
   "--dir must name the folder with ca.crt and ca.key; if the key is lost, " +
   "`balsa certs renew --help` has the steps that replace the authority on all nodes and clients";
@@ -111,7 +114,8 @@ export const create = defineCommand({
 export const renew = defineCommand({
   details:
     "Makes new certificates and keys with the same names. Copy them over the old ones: nodes\n" +
-    "and clients use them within seconds, without a restart.\n\n" +
+    "and clients use them within seconds, without a restart. The old certificates stay valid,\n" +
+    "and are kept in the folder old. Prints the line of the access file that revokes each.\n\n" +
     "To replace the authority, copy the files to all nodes and clients after each step:\n" +
     "  balsa certs renew --new-authority    ca.crt has both; the certificates stay\n" +
     "  balsa certs renew                    certificates of the new authority\n" +
@@ -153,7 +157,19 @@ export const renew = defineCommand({
     }
 
     const chosen = found.filter(({ file }) => name.length === 0 || name.includes(file));
-    await issue(await readAuthority(dir), dir, chosen.map(subjectOf), days);
+    const authority = await readAuthority(dir);
+    const renewals = chosen.map((old) => ({ old, subject: subjectOf(old) }));
+
+    // The old certificates are kept first, so that no interruption loses a serial number.
+    for (const { old } of renewals) await keep(dir, old);
+    const subjects = renewals.map(({ subject }) => subject);
+    await issue(authority, dir, subjects, days);
+
+    say(`the old certificates are in ${join(dir, OLD_FOLDER)}, and stay valid until they expire`);
+    say("if a key was stolen, add its line to the access file of every node:");
+    for (const { old, subject } of renewals) {
+      await write(`revoked: [leaf:${old.certificate.serialNumber}] # ${printable(subject.name)}\n`);
+    }
   },
 });
 
@@ -313,6 +329,14 @@ async function issue(
 interface Found {
   readonly file: string;
   readonly certificate: X509Certificate;
+}
+
+/** Saves a certificate under a name that no later renewal takes. */
+async function keep(dir: string, { file, certificate }: Found): Promise<void> {
+  const folder = join(dir, OLD_FOLDER);
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  const path = join(folder, `${file}-${certificate.serialNumber}.crt`);
+  await replaceFile(path, certificate.toString(), 0o644);
 }
 
 function certificatesIn(dir: string): readonly Found[] {

@@ -124,6 +124,10 @@ const REASONS: Readonly<Record<string, Reason>> = {
   EISDIR: ["it is a directory", "move it away"],
   EMFILE: ["too many files are open", "raise the limit (ulimit -n), then start the node again"],
   ENFILE: ["too many files are open on this machine", "raise fs.file-max, then start again"],
+  ERR_ACCESS_DENIED: [
+    "Node.js runs with --permission, which restricts files and disables every sync",
+    "Balsa cannot store records without syncs: remove --permission, also from NODE_OPTIONS",
+  ],
 };
 
 /** A disk operation that has failed. */

@@ -1,9 +1,11 @@
+import { spawnSync } from "node:child_process";
 import { chmod, mkdtemp, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { nodeFileSystem } from "../../../src/storage/system/file-system.ts";
 import { explainedError } from "../../../src/storage/system/io-error.ts";
+import { BALSA } from "../../cli/run-balsa.ts";
 
 let directory = "";
 const at = (name: string): string => join(directory, name);
@@ -18,6 +20,19 @@ beforeAll(async () => {
 afterAll(() => rm(directory, { recursive: true }));
 
 describe("the error of a disk operation", () => {
+  it("names --permission of Node.js, which disables syncs", () => {
+    const flags = ["--permission", "--allow-fs-read=*", "--allow-fs-write=*", "--allow-net"];
+    const start = ["start", "--data-dir", at("node"), "--listen-client", "127.0.0.1:0"];
+
+    const { stderr } = spawnSync(process.execPath, [...flags, BALSA, ...start], {
+      encoding: "utf8",
+      env: { ...process.env, NODE_OPTIONS: "" },
+    });
+
+    expect(stderr).toContain("remove --permission");
+    expect(stderr).not.toContain("check the disk");
+  });
+
   it.each([
     ["file", "is a file, not a directory"],
     ["link", "is a link to unmounted, which cannot be reached"],

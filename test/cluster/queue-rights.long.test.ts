@@ -38,6 +38,7 @@ function connectWith(token: string): Promise<Client> {
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), "balsa-queue-rights-"));
   const certificates = join(directory, "certs");
+  grant("shop", ["read:shop-*", "append:shop-*"]);
   for (const name of ["full", "loses-source", "loses-queue", "expires"]) grant(name, FULL);
   grant("loses-other", [...FULL, "read:other"]);
   grant("no-source", ["read:bills", "append:bills"]);
@@ -286,4 +287,24 @@ it("warns a group once if its right inspect keeps retention from deleting", asyn
   expect(await warningsAfter("consumer", "second", "kept")).toEqual(warnings);
   // The second group lets retention go on, so a further observer changes nothing.
   expect(await warningsAfter("observer", "third", "kept")).toEqual(warnings);
+});
+
+describe("A program that creates its log unless it exists", () => {
+  const create = async (name: string) => {
+    await using client = await connectWith("shop");
+    return (await client.logs.create(name, {}, { ifNotExists: true })).id;
+  };
+
+  it("needs the right admin only if the log is missing, and learns of no other log", async () => {
+    const { id } = await admin.logs.create("shop-orders");
+    await admin.logs.create("payroll");
+
+    expect(await create("shop-orders")).toBe(id);
+    await expect(create("shop-new")).rejects.toMatchObject(DENIED);
+
+    const refusal = (name: string) =>
+      create(name).catch(({ code, message }) => `${code} ${message.replaceAll(name, "NAME")}`);
+    expect(await refusal("payroll")).toMatch(/^PERMISSION_DENIED/);
+    expect(await refusal("payroll")).toBe(await refusal("missing"));
+  });
 });

@@ -16,7 +16,10 @@ export interface LogOptions {
 }
 
 export interface CreateLogOptions extends CallOptions {
-  /** If true and a log with this name exists, that log is returned with its settings unchanged. */
+  /**
+   * If true and a log with this name exists, that log is returned with its settings unchanged. Any
+   * right to the log is enough for that.
+   */
   readonly ifNotExists?: boolean | undefined;
   /**
    * The number of partitions that Kafka clients see. The default is 1. Each partition is a log:
@@ -100,6 +103,9 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
         ...(partitions > 1 && { partitions }),
       };
 
+      // The lookup comes first, because only a caller with the right `admin` may try to create.
+      if (options.ifNotExists === true && (await exists(log, options))) return handleOf(log);
+
       try {
         const created = await callCluster(cluster, "change", "CreateLog", request, options);
         log.binding.resolved(created.id, created.partitions);
@@ -143,6 +149,16 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       });
     },
   };
+}
+
+async function exists(log: ClientContext, options: CallOptions): Promise<boolean> {
+  try {
+    await logIdOf(log, options);
+    return true;
+  } catch (thrown) {
+    if (LogError.from(thrown).code === "LOG_NOT_FOUND") return false;
+    throw thrown;
+  }
 }
 
 /**

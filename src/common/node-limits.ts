@@ -149,12 +149,17 @@ const AMPLE_MEMORY_BYTES = 1 << 30;
 /** With a smaller share, the budgets would not hold a few of the largest messages. */
 const LEAST_SHARE = 1 / 4;
 
+/** Returns the part of the full budgets that a process with this much memory gets. */
+export function memoryShare(memoryBytes = Infinity): number {
+  return Math.min(1, Math.max(LEAST_SHARE, memoryBytes / AMPLE_MEMORY_BYTES));
+}
+
 /**
  * Scales the budgets for records in transit down to the memory that the process may use. Each of
  * them takes several times its size, with copies and garbage, so any one could get it killed.
  */
 export function fitToMemory(limits: NodeLimits, memoryBytes = Infinity): NodeLimits {
-  const share = Math.min(1, Math.max(LEAST_SHARE, memoryBytes / AMPLE_MEMORY_BYTES));
+  const share = memoryShare(memoryBytes);
   const scaled = (limit: number): number => Math.ceil(share * limit);
   return {
     ...limits,

@@ -1,6 +1,7 @@
 import type { Holder } from "../common/budget.ts";
 import { LogError } from "../common/errors.ts";
 import type { PendingAppends } from "../service/pending-appends.ts";
+import { type Arrival, LARGE_APPEND_BYTES } from "../wire/ports/arrivals.ts";
 import type { KafkaBudgets } from "./budgets.ts";
 import type { AdminCall, KafkaCaller, KafkaSession, LastRead, RequestControl } from "./context.ts";
 import { MessageSplitter } from "./message-splitter.ts";
@@ -76,6 +77,8 @@ export class KafkaConnection implements KafkaSession, Holder {
   readonly #window: RequestWindow;
   #openBytes = 0;
   #turn: OpenRequest | undefined;
+  /** The place of the next request among the node's large appends, if it is one. */
+  #arrival: Arrival | undefined;
   #isEnding = false;
   #isPaused = false;
   /** The bytes of the answers that were written since the caller began to read too slowly. */
@@ -114,6 +117,7 @@ export class KafkaConnection implements KafkaSession, Holder {
   end(): void {
     this.#isEnding = true;
     this.#input.clear();
+    this.#arrival?.end();
   }
 
   reset(): void {
@@ -125,6 +129,7 @@ export class KafkaConnection implements KafkaSession, Holder {
   receive(bytes: Uint8Array): void {
     if (this.#isEnding) return;
     this.#input.push(bytes);
+    this.#arrival?.received(bytes.length);
     this.#proceed();
   }
 
@@ -163,9 +168,8 @@ export class KafkaConnection implements KafkaSession, Holder {
     }
 
     // Heartbeats and fetches must go on while appends wait for room.
-    const lacksRoom = this.#pending.full && input.nextKey === PRODUCE.key;
-    if (lacksRoom) this.#pending.whenRoom(this.#proceed);
-    else if (input.hasMessage && this.#mayBegin()) {
+    const lacksRoom = input.nextKey === PRODUCE.key && !this.#hasRoom(input.nextSize ?? 0);
+    if (!lacksRoom && input.hasMessage && this.#mayBegin()) {
       this.#begin(input.take());
       return this.#proceed();
     }
@@ -174,6 +178,18 @@ export class KafkaConnection implements KafkaSession, Holder {
     this.#pauseIf(isAhead && (lacksRoom || input.hasMessage || !this.#hasTime()));
     this.#countMemory();
   };
+
+  /** Returns whether the node has room for the next append. If not, it proceeds when it has. */
+  #hasRoom(bytes: number): boolean {
+    const pending = this.#pending;
+    if (bytes >= LARGE_APPEND_BYTES) {
+      this.#arrival ??= pending.arrivals.announce(bytes, this.#proceed);
+      if (!this.#arrival.isAdmitted) return false;
+    }
+
+    if (pending.full) pending.whenRoom(this.#proceed);
+    return !pending.full;
+  }
 
   /**
    * Discards the queued requests of a client that has disconnected, but stops at the first Produce
@@ -230,6 +246,8 @@ export class KafkaConnection implements KafkaSession, Holder {
     this.#turn = request;
     this.#socket.used();
     const ended = this.#window.begin();
+    const arrival = this.#arrival;
+    this.#arrival = undefined;
 
     const hold = (bytes: number): void => {
       request.bytes += bytes;
@@ -239,6 +257,7 @@ export class KafkaConnection implements KafkaSession, Holder {
 
     const passTurn = (): void => {
       if (this.#turn === request) this.#turn = undefined;
+      arrival?.end();
       this.#proceed();
     };
 

@@ -35,6 +35,7 @@ import { holdFreePort } from "./held-port.ts";
 import { loopbackWarnings } from "./loopback-names.ts";
 import { LostFiles } from "./lost-files.ts";
 import { momentHook } from "./moment-hook.ts";
+import { memoryLimitBytes } from "./memory-limit.ts";
 import { NodeAccess } from "./node-access.ts";
 import type { NodeLogger } from "./node-logger.ts";
 import { type Closable, openPorts, type PortsByName } from "./open-ports.ts";
@@ -113,8 +114,7 @@ export async function runNode(
 
   const remote = await remotePorts(configured, !guest, fileSystem).catch(giveUp);
 
-  // Without a limit, Node reports 0 or a huge number.
-  const memoryBytes = process.constrainedMemory() || undefined;
+  const memoryBytes = await memoryLimitBytes();
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles, memoryBytes };
   const ports: PortsByName = {};
   const node = await LogNode.start(nodeOptions, {
@@ -159,7 +159,7 @@ export async function runNode(
     held?.release();
 
     const hasClientPort = guest?.hasClientPort ?? true;
-    const parts = { node, peers, access, limits, scheduler, metrics, logger, version };
+    const parts = { node, peers, access, limits, memoryBytes, scheduler, metrics, logger, version };
     const service = await openPorts({ ...parts, config, settings, hasClientPort }, ports, open);
     return { node, service, config, fileSystem, close };
   } catch (thrown) {

@@ -26,6 +26,7 @@ interface StartedNode extends Pick<ResolvedConfig, "config" | "settings"> {
   readonly hasClientPort: boolean;
   readonly access: NodeAccess;
   readonly limits: PortLimits;
+  readonly memoryBytes: number;
   readonly scheduler: Scheduler;
   readonly metrics: NodeMetrics;
   readonly logger: NodeLogger;
@@ -50,6 +51,7 @@ export async function openPorts(
     configuration: started.settings,
     metrics,
     limits: limits.client,
+    memoryBytes: started.memoryBytes,
     tls: access.tls,
     access: access.access,
   };

@@ -23,7 +23,7 @@ import type { PendingAppends } from "./pending-appends.ts";
 /** Handles `Append`: writes one atomic batch, and answers when a majority has synced it. */
 export async function append(
   context: ServiceContext,
-  pending: PendingAppends,
+  pending: Pick<PendingAppends, "reserveSingle">,
   request: AppendRequest,
   caller: Caller,
 ): Promise<AppendResponse> {
@@ -40,7 +40,7 @@ export async function append(
 
 async function submit(
   context: ServiceContext,
-  pending: PendingAppends,
+  pending: Pick<PendingAppends, "reserveSingle">,
   request: AppendRequest,
   caller: Caller,
 ): Promise<AppendAck | LogError> {

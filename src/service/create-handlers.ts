@@ -29,6 +29,8 @@ export interface ServiceOptions {
   readonly scheduler?: Scheduler;
   /** The connection limits. If omitted, the node's default limits apply. */
   readonly limits?: GrpcPortLimits;
+  /** The memory that the process may use. If omitted, it has plenty. */
+  readonly memoryBytes?: number;
   readonly tls?: TlsCredentials | undefined;
   /** If omitted, every caller may do everything. */
   readonly access?: AccessControl | undefined;

@@ -106,7 +106,7 @@ export class NodeService {
 
     this.logs = new ServedLogs(shared, metrics);
     this.context = this.logs.defaultContext;
-    this.pending = new PendingAppends(node.limits);
+    this.pending = new PendingAppends(node.limits, options.scheduler);
     this.handlers = handlersOf(this.logs, this.pending);
   }
 

@@ -1,5 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
+import type { Scheduler } from "../common/ports.ts";
+import { Arrivals } from "../wire/ports/arrivals.ts";
 
 /**
  * The memory counted for each append in addition to its batch, so that a flood of empty records
@@ -24,13 +26,16 @@ type PendingLimits = Pick<NodeLimits, "pendingBytes" | "streamPendingBytes">;
  * at its limit, the node stops reading from the clients' append streams.
  */
 export class PendingAppends {
+  /** The large appends that are still on their way. They must fit into the same limit. */
+  readonly arrivals: Arrivals;
   readonly #limits: PendingLimits;
   /** The callbacks that wait for the count of bytes to fall below its limit, oldest first. */
   readonly #waiting = new Set<() => void>();
   readonly #singles: PendingShare = { bytes: 0 };
   #bytes = 0;
 
-  constructor(limits: PendingLimits) {
+  constructor(limits: PendingLimits, scheduler: Pick<Scheduler, "after">) {
+    this.arrivals = new Arrivals(limits.pendingBytes, this, scheduler);
     this.#limits = limits;
   }
 
@@ -55,6 +60,7 @@ export class PendingAppends {
       this.#bytes -= bytes;
       share.bytes -= bytes;
       bytes = 0;
+      this.arrivals.offerRoom();
       if (this.#waiting.size > 0) this.#offerRoom();
     };
   }

@@ -1,5 +1,6 @@
 import { Server } from "@grpc/grpc-js";
 import { MAX_DIAGNOSTICS_BYTES, MAX_MESSAGE_BYTES } from "../common/limits.ts";
+import { memoryShare } from "../common/node-limits.ts";
 import { systemScheduler } from "../common/system-ports.ts";
 import type { NodeApi } from "../runtime/node-api.ts";
 import { NodeConnections } from "../wire/grpc/calls.ts";
@@ -28,18 +29,21 @@ const SERVER_OPTIONS = {
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, scheduler = systemScheduler } = options;
-  const { AppendStream, GetStream, JoinGroup, ReadStream, Status, Work } = logService();
-  const streaming = [AppendStream, GetStream, JoinGroup, ReadStream, Work].map(({ path }) => path);
+  const { Append, AppendStream, GetStream, JoinGroup, ReadStream, Status, Work } = logService();
   const network = new NodeConnections({ tls: options.tls, toNodes: true });
   const { log, nodeService: service } = createHandlers(options, network);
   const { queue } = service.context;
+  const { limits = portLimits().client } = options;
+  const share = memoryShare(options.memoryBytes);
   const port = new GrpcPort({
     listen: options.listen,
     purpose: "clients",
-    limits: options.limits ?? portLimits().client,
+    // Half of the limit holds the appends that have their turn, and the windows of many that wait.
+    limits: { ...limits, requestBytes: Math.max(share, 1 / 2) * limits.requestBytes },
     scheduler,
-    streaming: streaming.flatMap((path) => [path, namedPath(path) ?? path]),
-    windowBytes: FLOW_CONTROL_WINDOW_BYTES,
+    streaming: pathsOf(AppendStream, GetStream, JoinGroup, ReadStream, Work),
+    appends: { paths: pathsOf(Append, AppendStream), arrivals: service.pending.arrivals },
+    windowBytes: Math.ceil(share * FLOW_CONTROL_WINDOW_BYTES),
     callsKeep: true,
     keepalive: { everyMs: 10_000, timeoutMs: 10_000, withoutCalls: true },
     tls: options.tls,
@@ -47,7 +51,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     queue,
     // Status calls take turns by connection, so that an operator gets an answer even while other
     // clients flood the node with status calls.
-    queuedPerConnection: [Status.path, namedPath(Status.path) ?? Status.path],
+    queuedPerConnection: pathsOf(Status),
   });
 
   const server = new Server(SERVER_OPTIONS);
@@ -76,6 +80,11 @@ export async function startService(options: ServiceOptions): Promise<Service> {
       await new Promise<void>((resolve) => server.tryShutdown(() => resolve()));
     },
   };
+}
+
+/** Returns the paths of the methods, for the default log and for named logs. */
+function pathsOf(...methods: readonly { readonly path: string }[]): string[] {
+  return methods.flatMap(({ path }) => [path, namedPath(path) ?? path]);
 }
 
 /** Notifies clients at once when member addresses change, as the node they know may soon leave. */

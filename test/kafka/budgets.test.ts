@@ -32,7 +32,10 @@ function request(size: number, key: number = FETCH.key, sent = size): Buffer {
 /** Connections without a node, whose time and handler belong to the test. */
 class Port {
   nowMs = 0;
-  readonly pending = new PendingAppends({ ...NODE_LIMITS, pendingBytes: 1 });
+  readonly pending = new PendingAppends(
+    { ...NODE_LIMITS, pendingBytes: 1 },
+    { after: () => () => undefined },
+  );
   readonly #deferred: (() => void)[] = [];
   readonly budgets = new KafkaBudgets(
     NODE_LIMITS,
@@ -70,6 +73,31 @@ class Port {
     }
   }
 }
+
+describe("a large Produce", () => {
+  it("is read only in its turn, which ends when the earlier one has been handled", async () => {
+    const port = new Port();
+    const [first, second] = [port.connect(), port.connect()];
+    const whole = request(MIB, PRODUCE.key);
+    for (const { connection } of [first, second]) connection.receive(whole.subarray(0, 100_000));
+    expect([first.socket.isPaused, second.socket.isPaused]).toEqual([false, true]);
+
+    first.connection.receive(whole.subarray(100_000));
+    await port.turn();
+
+    expect([first.socket.answers, second.socket.isPaused]).toEqual([1, false]);
+  });
+
+  it("loses its turn with its connection", () => {
+    const port = new Port();
+    const [first, second] = [port.connect(), port.connect()];
+    for (const one of [first, second]) one.connection.receive(request(MIB, PRODUCE.key, 100_000));
+
+    first.connection.closed();
+
+    expect(second.socket.isPaused).toBe(false);
+  });
+});
 
 describe("the size of a request", () => {
   it.each([

@@ -82,15 +82,21 @@ const stalling = (name: DoorName): Load => ({
   },
 });
 
-const appending = (name: DoorName, count: number, bytes: number, rounds: number): Load => ({
-  name: `8 writers of batches of ${count} records of ${bytes} bytes, by ${name}`,
+const appending = (
+  name: DoorName,
+  writers: number,
+  count: number,
+  bytes: number,
+  rounds: number,
+): Load => ({
+  name: `${writers} writers of batches of ${count} records of ${bytes} bytes, by ${name}`,
   nodes: 3,
   async run(cluster) {
     const batch = values(count, bytes);
-    await through(cluster, name, 8, async (door) => {
+    await through(cluster, name, writers, async (door) => {
       for (let i = 0; i < rounds; i++) await door.append?.(batch);
     });
-    assert.equal((await cluster.client.offsets()).highWatermark, 8 * rounds * count);
+    assert.equal((await cluster.client.offsets()).highWatermark, writers * rounds * count);
   },
 });
 
@@ -147,8 +153,9 @@ export const LOADS: readonly Load[] = [
   ...[...STREAMING, "page" as const].map(paging),
   ...STREAMING.map(exporting),
   ...STREAMING.map(stalling),
-  ...STREAMING.map((name) => appending(name, 64, 16 << 10, 20)),
-  ...STREAMING.map((name) => appending(name, BATCH_RECORDS, 30, 2)),
+  ...STREAMING.map((name) => appending(name, 8, 64, 16 << 10, 20)),
+  ...STREAMING.map((name) => appending(name, 8, BATCH_RECORDS, 30, 2)),
+  ...STREAMING.map((name) => appending(name, 20, 40, 100_000, 5)),
   emptyOutcomes,
   manyJobs,
 ];

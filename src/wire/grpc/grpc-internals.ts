@@ -217,6 +217,32 @@ export function tapRequest(stream: ServerHttp2Stream, tap: RequestTap): boolean 
   return true;
 }
 
+/**
+ * Lets a stream flow only while the library wants to read it and `mayFlow` agrees. The library
+ * itself stops only between messages. Returns the function that asks `mayFlow` again.
+ * @param wanted is called when the library asks for the next message
+ */
+export function gateRequests(
+  stream: ServerHttp2Stream,
+  wanted: () => void,
+  mayFlow: () => boolean,
+): () => void {
+  const [pause, resume] = [stream.pause.bind(stream), stream.resume.bind(stream)];
+  let isWanted = !stream.isPaused();
+  const review = (): ServerHttp2Stream => (isWanted && mayFlow() ? resume() : pause());
+
+  stream.pause = () => {
+    isWanted = false;
+    return pause();
+  };
+  stream.resume = () => {
+    if (!isWanted) wanted();
+    isWanted = true;
+    return review();
+  };
+  return review;
+}
+
 /** The library's state of a server's call. */
 interface LibraryCall {
   readonly stream: ServerHttp2Stream;

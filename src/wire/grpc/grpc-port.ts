@@ -16,6 +16,7 @@ import { drainBeforeLimits } from "./stream-resets.ts";
 import { keepAlive, type KeepaliveTimes } from "../ports/keepalive.ts";
 import { addLink } from "./call-links.ts";
 import { ReceiveWindow } from "../ports/receive-window.ts";
+import type { Arrivals } from "../ports/arrivals.ts";
 import type { CallQueue } from "../ports/call-queue.ts";
 import { PortCalls } from "../ports/port-calls.ts";
 import type { GrpcPortLimits } from "../ports/port-limits.ts";
@@ -51,6 +52,8 @@ interface GrpcPortOptions extends PortAddress {
   readonly scheduler: Scheduler;
   /** Paths of the methods to which a client sends many messages. */
   readonly streaming: readonly string[];
+  /** The paths of the methods that append, and the line in which their large messages wait. */
+  readonly appends?: { readonly paths: readonly string[]; readonly arrivals: Arrivals };
   /** How many bytes a client may send ahead, on each connection and on each of its streams. */
   readonly windowBytes: number;
   /** If true, and `keepalive` is set, each connection's window adapts to the speed of its link. */
@@ -224,7 +227,7 @@ export class GrpcPort {
   /** Adds the checks of `calls` before and after the library's own listener. */
   #guardCalls(http2Server: Http2Server): void {
     const streaming = new Set<unknown>(this.#options.streaming);
-    const { queuedPerConnection, queue, scheduler } = this.#options;
+    const { appends, queuedPerConnection, queue, scheduler } = this.#options;
     interceptStreams(http2Server, ({ stream, headers, rawHeaders, serve }) => {
       if (!this.calls.admit(stream, rawHeaders)) return;
 
@@ -238,7 +241,8 @@ export class GrpcPort {
       const { ":path": path = "" } = headers;
       const begin = (): void => {
         serve();
-        this.calls.watch(stream, streaming.has(path));
+        const arrivals = appends?.paths.includes(path) === true ? appends.arrivals : undefined;
+        this.calls.watch(stream, streaming.has(path), arrivals);
       };
 
       if (queue === undefined || queue.mayBegin()) return begin();

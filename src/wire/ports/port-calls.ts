@@ -1,8 +1,9 @@
 import { constants, type ServerHttp2Stream } from "node:http2";
-import { MAX_HEADER_BYTES } from "../../common/limits.ts";
+import { MAX_HEADER_BYTES, MAX_MESSAGE_BYTES } from "../../common/limits.ts";
 import { isBytes } from "../../common/realms.ts";
 import { Semaphore } from "../../common/semaphore.ts";
-import { onArrival, tapMessages, tapRequest } from "../grpc/grpc-internals.ts";
+import { gateRequests, onArrival, tapMessages, tapRequest } from "../grpc/grpc-internals.ts";
+import { type Arrival, type Arrivals, LARGE_APPEND_BYTES } from "./arrivals.ts";
 import type { CallQueue, QueuedCall } from "./call-queue.ts";
 
 export interface CallLimits {
@@ -123,8 +124,9 @@ export class PortCalls {
    * Counts the bytes that the call's handler has not taken. grpc-js must have attached the handler
    * already. If `streaming` is true, the client sends many messages, and each counts as taken when
    * the stream is read further. A single request counts as taken when the client has ended it.
+   * @param arrivals if given, each large message waits for its turn there before it is read
    */
-  watch(stream: ServerHttp2Stream, streaming: boolean): void {
+  watch(stream: ServerHttp2Stream, streaming: boolean, arrivals?: Arrivals): void {
     const call = new Call(stream);
     const isRead = tapRequest(stream, {
       arrived: (piece) => this.#hold(call, call.held + costOf(piece)),
@@ -139,12 +141,13 @@ export class PortCalls {
         : undefined,
     });
 
-    if (streaming) {
-      stream.on("resume", () => {
-        call.grown = 0;
-        this.#hold(call, Math.min(call.held, call.untaken));
-      });
-    }
+    const taken = (): void => {
+      call.grown = 0;
+      this.#hold(call, Math.min(call.held, call.untaken));
+    };
+    if (arrivals !== undefined) takeTurns(call, arrivals, streaming ? taken : undefined);
+    else if (streaming) stream.on("resume", taken);
+
     stream.once("end", () => this.#hold(call, call.grown)).once("close", () => this.#forget(call));
     if (stream.readableLength > 0) this.#hold(call, stream.readableLength);
   }
@@ -199,6 +202,38 @@ export class PortCalls {
   }
 }
 
+/**
+ * Reads each large message of a call only in its turn. The turn ends with the call, or when the
+ * handler of a stream has taken the message.
+ * @param taken is called at that moment; it is undefined for a call with one request
+ */
+function takeTurns(call: Call, arrivals: Arrivals, taken: (() => void) | undefined): void {
+  const { stream } = call;
+  let arrival: Arrival | undefined;
+
+  const endTurn = (): void => {
+    const ended = arrival;
+    arrival = undefined;
+    ended?.end();
+  };
+  const mayFlow = (): boolean => {
+    if (call.arrivingBytes < LARGE_APPEND_BYTES || call.isOver) return true;
+    arrival ??= arrivals.announce(call.arrivingBytes, review);
+    return arrival.isAdmitted;
+  };
+  const wanted = (): void => {
+    if (taken === undefined) return;
+    taken();
+    endTurn();
+  };
+  const review = gateRequests(stream, wanted, mayFlow);
+
+  stream.once("close", endTurn).on("data", ({ length }: Buffer) => {
+    if (arrival !== undefined) arrival.received(length);
+    else if (call.arrivingBytes >= LARGE_APPEND_BYTES) review();
+  });
+}
+
 /** Estimates a piece's memory. A slice keeps the whole read alive, shared by up to four slices. */
 function costOf({ length, buffer }: Buffer): number {
   const shared = length < MIN_SLICE_BYTES ? 0 : buffer.byteLength / 4;
@@ -222,6 +257,7 @@ class Call {
   grown = 0;
   #headerBytes = 0;
   #length = 0;
+  #announced = 0;
   /** Bytes that the current message still lacks. */
   #missing = 0;
   #received = 0;
@@ -232,6 +268,11 @@ class Call {
 
   get isOver(): boolean {
     return this.stream.closed || this.stream.destroyed;
+  }
+
+  /** The announced size of the unfinished message, or 0 if there is none. */
+  get arrivingBytes(): number {
+    return this.#missing > 0 ? Math.min(this.#announced, MAX_MESSAGE_BYTES) : 0;
   }
 
   /** Bytes of the unfinished message, and those that wait to be read. */
@@ -254,6 +295,7 @@ class Call {
         this.#headerBytes++;
         this.#received = PIECE_OVERHEAD_BYTES;
         if (this.#headerBytes === 5) {
+          this.#announced = this.#length;
           this.#missing = this.#length;
           this.#headerBytes = 0;
           this.#length = 0;

@@ -7,6 +7,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
 import { systemScheduler } from "../../../src/common/system-ports.ts";
 import { GrpcPort, type PortGuard } from "../../../src/wire/grpc/grpc-port.ts";
+import { Arrivals } from "../../../src/wire/ports/arrivals.ts";
 import { until } from "../../support/until.ts";
 
 const WINDOW_BYTES = 3 << 20;
@@ -35,7 +36,11 @@ const STALLED = {
 };
 
 /** A server with one method of each kind that echo, behind a port with small limits. */
-async function serve(limits: { calls?: number; requestBytes?: number } = {}, guard?: PortGuard) {
+async function serve(
+  limits: { calls?: number; requestBytes?: number } = {},
+  guard?: PortGuard,
+  arrivals?: Arrivals,
+) {
   const server = new Server();
   const single: handleUnaryCall<Buffer, Buffer> = (call, reply) => reply(null, call.request);
   const many = (call: ServerDuplexStream<Buffer, Buffer>) => {
@@ -58,6 +63,10 @@ async function serve(limits: { calls?: number; requestBytes?: number } = {}, gua
     scheduler: systemScheduler,
     streaming: ["/test/Many", "/test/Stalled"],
     windowBytes: WINDOW_BYTES,
+    ...(arrivals && {
+      appends: { paths: ["/test/Single", "/test/Many"], arrivals },
+      windowBytes: 64 * KIB,
+    }),
     callsKeep: true,
     guard,
   });
@@ -102,6 +111,46 @@ function compressed(content: Buffer): Buffer {
 }
 
 const GZIP = { "grpc-encoding": "gzip" };
+
+describe("large appends at a gRPC port", () => {
+  /** There is room for one of them, and nobody loses a turn for being slow. */
+  const oneAtATime = () => new Arrivals(512 * KIB, { bytes: 0 }, { after: () => () => undefined });
+
+  it.each([
+    ["Single", 1],
+    ["Many", 3],
+  ])("take turns in calls of %s, so that none is ended for memory", async (name, messages) => {
+    const { port, session } = await serve({ requestBytes: 2048 * KIB }, undefined, oneAtATime());
+
+    const echoed = Array.from({ length: 12 }, async () => {
+      const { ended, stream } = call(session, name);
+      let count = 0;
+      stream.on("data", ({ length }: Buffer) => (count += length));
+      stream.end(Buffer.concat(Array(messages).fill(message(500 * KIB))));
+      await ended;
+      return count;
+    });
+
+    expect(await Promise.all(echoed)).toEqual(Array(12).fill(messages * (5 + 500 * KIB)));
+    expect(port.calls.refused.memory).toBe(0);
+  });
+
+  it("keep no small one waiting, and lose their turn with their call", async () => {
+    const { port, session } = await serve({}, undefined, oneAtATime());
+    const unfinished = call(session, "Single");
+    unfinished.stream.write(message(500 * KIB, 200 * KIB));
+    await until(() => port.calls.requestBytes > 200 * KIB);
+    const [large, small] = [call(session, "Single"), call(session, "Single")];
+
+    large.stream.end(message(500 * KIB));
+    small.stream.end(message(100 * KIB));
+    expect(await small.ended).toBe(0);
+    expect(large.stream.closed).toBe(false);
+
+    unfinished.stream.destroy();
+    expect(await large.ended).toBe(0);
+  });
+});
 
 describe("a gRPC port's receive window", () => {
   // The library's servers ignore "grpc-node.flow_control_window": everything that was replicated

@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { runAtIn } from "../../src/client/producer/delays.ts";
 import { UsageWarnings } from "../../src/client/usage-warnings.ts";
 import { RUN_AT_HEADER } from "../../src/common/run-at.ts";
-import type { DelayOptions, LogError } from "../../src/index.ts";
+import type { DelayOptions } from "../../src/index.ts";
 import { Queues } from "../../src/runtime/replica/features/queues/queues.ts";
 import { ClientProcess } from "../../src/sim/calls/client-process.ts";
 import { SmallCluster } from "../support/small-cluster.ts";
@@ -75,7 +75,7 @@ describe("A delayed append", () => {
       numbered(20).map((value, at) => [value, timeOf(at)?.toString()]),
     );
 
-    const asked = vi.spyOn(Queues.prototype, "delayLimitMs");
+    const asked = vi.spyOn(Queues.prototype, "logTimeMs");
     onTestFinished(() => asked.mockRestore());
     await cluster.sleep(11_000);
     await Promise.all(numbered(20).map(append));
@@ -83,26 +83,16 @@ describe("A delayed append", () => {
     expect(asked).toHaveBeenCalledTimes(1);
   });
 
-  it("is refused beyond retention.ms, until the log keeps unprocessed records", async () => {
-    const { client, values } = await startRig({ nodes: 1 });
-    const log = await client.logs.create("brief", { retentionMs: DAY_MS });
-    const producer = log.producer();
-    const late = { delayMs: 2 * DAY_MS };
-    const [, refused] = await Promise.all([
-      producer.append("soon", { delayMs: 1000 }),
-      producer.append("late", late).catch((error: LogError) => error),
-      producer.append("now"),
-    ]);
-    expect(refused).toMatchObject({
-      code: "INVALID_ARGUMENT",
-      outcome: "failed",
-      hint: expect.stringContaining("--log brief"),
-    });
-    const strict = log.producer({ stopOnFailure: true });
-    await Promise.allSettled([strict.append("late", late), strict.append("after a gap")]);
-    await log.admin.changeSettings({ retentionKeepUnprocessed: true });
-    await producer.append("kept", late);
-    expect(await values("brief")).toEqual(["soon", "now", "kept"]);
+  it("waits in its queue for longer than retention.ms, and then runs", async () => {
+    const { bills, cluster, orders, runs, start } = await startRig({ nodes: 1 });
+    await orders.admin.changeSettings({ retentionMs: 1000 });
+    start(() => undefined);
+    await cluster.until(async () => (await bills.admin.queues()).length > 0);
+
+    await orders.producer().append("late", { delayMs: 60_000 });
+    await cluster.sleep(65_000);
+
+    expect(runs.map(({ job }) => job.value)).toEqual(["late"]);
   });
 
   it("works in a batch, a view and a group, and replaces an earlier time", async () => {
@@ -114,8 +104,6 @@ describe("A delayed append", () => {
     await log.view().put("k", Buffer.from("c"), { runAt });
     const group = log.group("g", { from: "start", autoCommit: true });
     for await (const commit of group) {
-      const late = group.append([{ value: "late" }], { commit, delayMs: 2 * DAY_MS });
-      await expect(late).rejects.toThrow("retention.ms");
       await group.append([{ value: "d" }], { commit, runAt });
       break;
     }

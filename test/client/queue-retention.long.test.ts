@@ -58,9 +58,9 @@ describe("Retention beside a queue", () => {
   });
 
   it.each([
-    ["any order", undefined, 3],
-    ["order by key", "key", 0],
-  ] as const)("keeps a parked job only if it blocks others: %s", async (_, order, expected) => {
+    ["any order", undefined],
+    ["order by key", "key"],
+  ] as const)("keeps a parked job of a queue with %s", async (_, order) => {
     const { cluster, orders, start, ...rig } = await startRig({ nodes: 1 });
     await rig.order(numbered(3));
     const handler = ({ offset }: Job<string>) => (offset === 0 ? new GiveUp("no") : undefined);
@@ -69,7 +69,7 @@ describe("Retention beside a queue", () => {
 
     await orders.admin.changeSettings({ retentionMs: 1000 });
     await cluster.sleep(20_000);
-    expect((await orders.offsets()).logStartOffset).toBe(expected);
+    expect((await orders.offsets()).logStartOffset).toBe(0);
   });
 
   it("keeps a job during its delay, until its queue is deleted", async () => {
@@ -124,7 +124,7 @@ describe("Retention beside a queue", () => {
     await written(9);
     expect(await oldest()).toMatchObject({
       baseOffset: 4,
-      explanation: 'the queue "billing" of the log bills has not processed offset 4',
+      explanation: 'the queue "billing" of the log bills has a parked job at offset 4',
     });
 
     await orders.admin.trim(5);

@@ -96,6 +96,17 @@ describe("A group's work", () => {
     await expect(again).rejects.toThrow("at 2");
   });
 
+  it("rejects with an error of onUndecodable, and does not take it for an outage", async () => {
+    await using setting = await start(noKeys(1));
+    const failure = new Error("no");
+    const decode = () => JSON.parse("{");
+    const onUndecodable = () => Promise.reject(failure);
+
+    const group = setting.join({ codec: { ...codec, decode }, onUndecodable });
+
+    await expect(group.work(() => undefined)).rejects.toThrow("no");
+  });
+
   it("repeats nothing after a stop, and can be run again", async () => {
     await using setting = await start(upTo(100).map((at) => (at < 5 ? "hot" : null)));
     const group = setting.join();

@@ -1,7 +1,7 @@
 import { reasonOf } from "../../common/error-reasons.ts";
 import { copyError, invalid, LogError } from "../../common/errors.ts";
-import { MAX_BATCH_RECORDS, MAX_OPEN_JOBS } from "../../common/limits.ts";
-import { errorAbout, messageAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
+import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
+import { errorAbout, nameInCommand, withLogFlag } from "../../common/log-hints.ts";
 import type { Cancel } from "../../common/ports.ts";
 import { Sequencer } from "../../common/promises.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
@@ -18,10 +18,7 @@ import {
 } from "../connection/calls.ts";
 import { conditionIn } from "../producer/conditions.ts";
 import { DelayLimit, runAtIn } from "../producer/delays.ts";
-import { resultsIn } from "../handler-results.ts";
-import { inOwnContext } from "../own-context.ts";
 import type { OpenWorkers } from "../queues/queue.ts";
-import { checkRange } from "../queues/queue-options.ts";
 import {
   GROUP_APPEND_OPTIONS,
   GROUP_WORK_OPTIONS,
@@ -48,9 +45,8 @@ import {
   type ActivePeriod,
   unsettled,
 } from "./active-period.ts";
-import { HandlerPool, type Task } from "./handler-pool.ts";
+import { checkWorkArguments, GroupWork, type ItemsOf, type WorkingMember } from "./group-work.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
-import { type AnyNames, rejectUnknownOptions } from "../usage-warnings.ts";
 import { type Appendable, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
 import { interruptible } from "../reading/interruptible.ts";
 import { startOffset } from "../reading/positions.ts";
@@ -69,9 +65,6 @@ import { abandonedCallError, isFinal, isTransient, Retries } from "../connection
 const COMMIT_EVERY_MS = 1000;
 /** The results of this many records fit into one entry if each has up to 4 KB. */
 const DEFAULT_MAX_RECORDS = 1000;
-
-/** Opens the records or arrays of one turn. */
-type ItemsOf<V, Item> = (tail: TailIterator<V>, ended: AbortSignal) => AsyncIterable<Item>;
 
 export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
@@ -171,7 +164,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     options: GroupWorkOptions = {},
   ): Promise<void> {
     checkWorkArguments("work", handler, options, GROUP_WORK_OPTIONS);
-    await this.#startWork(handler, options, (tail, ended) => tail.recordsUntil(ended));
+    await this.#work(handler, options, (tail, ended) => tail.recordsUntil(ended));
   }
 
   async workBatches(
@@ -184,145 +177,48 @@ export class LogGroup<V> implements GroupConsumer<V> {
     });
     const { maxRecords = DEFAULT_MAX_RECORDS } = options;
     checkBatchesOptions(this.#context, { maxRecords });
-    await this.#startWork(handler, options, (tail, ended) =>
-      tail.batchesUntil(ended, { maxRecords }),
-    );
+    await this.#work(handler, options, (tail, ended) => tail.batchesUntil(ended, { maxRecords }));
   }
 
-  #startWork<Item extends Processed<V>>(
+  #work<Item extends Processed<V>>(
     handler: (item: Item) => unknown,
     { concurrency = 1, signal }: GroupWorkOptions,
     itemsOf: ItemsOf<V, Item>,
   ): Promise<void> {
-    return this.#workersOfClient.run(signal, (stop) =>
-      this.#work(handler, concurrency, itemsOf, stop),
-    );
+    const member: WorkingMember<V, Item> = {
+      name: this.#name,
+      hasSource: this.#source !== this.#context,
+      loop: (ended, open) => this.#loop(ended, open),
+      rejoined: (turn, stop) => (this.#member.isActive ? undefined : this.#rejoined(turn, stop)),
+      askLogAgain: () => this.#askLogAgain(),
+      append: (results, commit) => this.#appendResults(results, { commit }),
+    };
+
+    return this.#workersOfClient.run(signal, async (ofClient) => {
+      if (this.#isClosed) throw closed();
+      this.#checkIsIdle();
+
+      using stop = new Scope().follow(ofClient).follow(this.#reading.signal);
+      this.#working = Promise.withResolvers();
+      try {
+        await new GroupWork(this.#context, member, handler).run(itemsOf, concurrency, stop.signal);
+      } finally {
+        await this.#endWork();
+      }
+    });
   }
 
-  /** Runs the loop, and hands each of its items to a pool that knows which ones are finished. */
-  async #work<Item extends Processed<V>>(
-    handler: (item: Item) => unknown,
-    concurrency: number,
-    itemsOf: ItemsOf<V, Item>,
-    stop: AbortSignal,
-  ): Promise<void> {
-    if (this.#isClosed) throw closed();
-    this.#checkIsIdle();
-    this.#working = Promise.withResolvers();
-
-    using scope = new Scope().follow(stop).follow(this.#reading.signal);
-    const failures: unknown[] = [];
-    const fail = (thrown: unknown): void => {
-      failures.push(thrown);
-      scope.end(closed());
-    };
-
-    let turn!: ActivePeriod<V>;
-    let pool = new HandlerPool(concurrency, scope.signal);
-    const open = async (next: ActivePeriod<V>): Promise<AsyncIterable<Item>> => {
-      // The new turn repeats records whose handlers may still be running.
-      await pool.ended();
-      turn = next;
-      pool = turn.pool = new HandlerPool(concurrency, scope.signal);
-      return itemsOf(turn.tail, scope.signal);
-    };
-
-    while (!scope.signal.aborted) {
-      try {
-        for await (const item of this.#loop(scope.signal, open)) {
-          await pool.add(this.#task(turn, item, handler, scope.signal, fail));
-        }
-      } catch (thrown) {
-        if (await this.#waitsOut(LogError.from(thrown), scope.signal)) await pool.ended();
-        else fail(thrown);
-      }
-    }
-
-    await pool.ended();
+  /** Commits, and leaves the group so that a standby can take over. A later call joins again. */
+  async #endWork(): Promise<void> {
     await this.#commitFinished();
     await this.#commitsEnded();
     this.#cancelCommit?.();
     this.#cancelCommit = undefined;
     this.#askLogAgain();
-    this.#working.resolve();
+
+    this.#working?.resolve();
     this.#working = undefined;
     this.#leaveIfStopped();
-    if (failures.length > 0) throw failures[0];
-  }
-
-  /** Like a queue's worker, `work` outlasts an outage unless the program has limited the retries. */
-  async #waitsOut(error: LogError, stop: AbortSignal): Promise<boolean> {
-    const { binding, mistakes, policy, scheduler } = this.#context;
-    if (!isTransient(error) || !policy.enabled || Number.isFinite(policy.maxOutageMs)) return false;
-
-    const text = `the group ${JSON.stringify(this.#name)} waits for the cluster: ${error.message}`;
-    mistakes?.notify(messageAbout(binding.nameInHints, text));
-    await sleep(scheduler, policy.maxMs, stop).catch(() => undefined);
-    return true;
-  }
-
-  #task<Item extends Processed<V>>(
-    turn: ActivePeriod<V>,
-    item: Item,
-    handler: (item: Item) => unknown,
-    stop: AbortSignal,
-    fail: (thrown: unknown) => void,
-  ): Task {
-    // The handler may change its array.
-    const records: readonly LogRecord<V>[] = [item].flat() as LogRecord<V>[];
-    let results: readonly Appendable<unknown>[] = [];
-
-    /** After an append that was given up, only the log knows which records must come again. */
-    const isSettled = (): boolean => {
-      if (turn === this.#turn && unsettled(turn) !== undefined) this.#askLogAgain();
-      return turn === this.#turn;
-    };
-
-    const handle = async (): Promise<boolean> => {
-      try {
-        if (!this.#member.isActive) await this.#rejoined(turn, stop);
-      } catch (thrown) {
-        if (!stop.aborted) fail(thrown);
-        return false;
-      }
-      if (turn !== this.#turn) return false;
-
-      try {
-        results = this.#resultsIn(await inOwnContext(() => handler(item)));
-        if (turn.refused !== undefined) throw turn.refused.error;
-        return isSettled();
-      } catch (thrown) {
-        const isReplaced = turn !== this.#turn && LogError.from(thrown).code === "PRODUCER_FENCED";
-        if (!isReplaced) fail(thrown);
-        return false;
-      }
-    };
-
-    const finish = async (): Promise<boolean> => {
-      if (results.length === 0 || turn !== this.#turn) return turn === this.#turn;
-      try {
-        await this.#appendResults(results, { commit: records });
-        return true;
-      } catch (thrown) {
-        // A passing fault has ended the turn or left it unsettled, so the records come again.
-        if (isFinal(LogError.from(thrown)) || isSettled()) fail(thrown);
-        return false;
-      }
-    };
-
-    return { records, handle, finish };
-  }
-
-  #resultsIn(returned: unknown): readonly Appendable<unknown>[] {
-    const hasSource = this.#source !== this.#context;
-    const results = resultsIn(returned, hasSource);
-    if (hasSource || results.length === 0) return results;
-
-    throw invalid(
-      "the handler returned records, but the group has no source",
-      "return nothing, or put the group in the log for the results, as in " +
-        "log(RESULTS).group(NAME, { source: INPUT })",
-    );
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
@@ -848,22 +744,6 @@ function undecodable(
       `${seek} skips this record; in the program, ` +
       "onUndecodable skips all such records, and keyPrefix those with other keys",
   });
-}
-
-function checkWorkArguments(
-  method: string,
-  handler: unknown,
-  options: GroupWorkOptions,
-  names: AnyNames,
-): void {
-  if (typeof handler !== "function") {
-    throw invalid(
-      `the handler is ${kindOf(handler)}, not a function`,
-      `write group.${method}(async (${method === "work" ? "record" : "records"}) => { … })`,
-    );
-  }
-  rejectUnknownOptions(`group.${method}()`, options, names);
-  checkRange("concurrency", options.concurrency, 1, MAX_OPEN_JOBS);
 }
 
 function noteRefusal(

@@ -78,10 +78,11 @@ describe("The active member", () => {
 describe("A seek whose answer did not come", () => {
   it("lets the loop continue at the position that the log stores", async () => {
     const { cluster, group, next } = await start();
-    await next();
-    const outcome = await group.seek({ offset: 4 }, TOO_SHORT).catch((error) => error.outcome);
+    await group.commit(await next());
+    // Any other position is looked up first, and the limit would end there.
+    const outcome = await group.seek({ offset: 0 }, TOO_SHORT).catch((error) => error.outcome);
     await cluster.sleep(200);
-    expect((await next()).offset).toBe(4);
+    expect((await next()).offset).toBe(0);
     expect(outcome).toBe("unknown");
   });
 });

@@ -7,7 +7,7 @@ const codec = codecs.text;
 const TOO_LARGE = "x".repeat(2 << 20);
 const upTo = (end: number) => Array.from({ length: end }, (_, at) => at);
 
-/** The log `orders` has a record for each key. The group `g` is in the log `bills`, and reads it. */
+/** The log `orders` has a record for each key. The group `g` in the log `bills` reads it. */
 async function start(keys: readonly (string | null)[], nodes = 1) {
   const cluster = await createTestCluster(nodes, { seed: 1 });
   const client = await cluster.connect();
@@ -139,7 +139,7 @@ describe("A group's work", () => {
     expect(groups[0]?.nextOffset).toBe(1);
   });
 
-  it("stores each returned result once and in order, through a kill and a long outage", async () => {
+  it("stores each returned result once and in order, through a long outage", async () => {
     await using setting = await start(noKeys(60), 3);
     const { billed, cluster, join } = setting;
     const group = join();

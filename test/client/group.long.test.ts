@@ -236,7 +236,7 @@ describe("A group", () => {
     expect(values(await take(join("late"), 1))).toEqual(["b"]);
   });
 
-  it("appends objects with its own codec, and strings as they are", async () => {
+  it("appends objects with its own codec, and bytes as they are", async () => {
     await append('{"n":1}');
     const group = client.group("codec", {
       codec: codecs.json<object>(),
@@ -244,7 +244,8 @@ describe("A group", () => {
       autoCommit: true,
     });
     for await (const record of group) {
-      await group.append([{ value: { n: 2 } }, { value: "text" }], { commit: record });
+      const results = [{ value: { n: 2 } }, { value: Buffer.from("text") }];
+      await group.append(results, { commit: record });
       break;
     }
     expect(values(await take(join("reads codec"), 3))).toEqual(['{"n":1}', '{"n":2}', "text"]);

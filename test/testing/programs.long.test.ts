@@ -312,7 +312,7 @@ describe("A process with a test cluster", () => {
   it("exits without a warning even if clients, programs and faults remain", async () => {
     const output = await runScript(`
       const cluster = await createTestCluster(3, { seed: 1 });
-      cluster.start("reader", async (client) => { for await (const _ of client.group("g", { autoCommit: true })); });
+      cluster.start("reader", (client) => client.group("g").work(() => {}));
       const client = await cluster.connect();
       await Promise.all(Array.from({ length: 20 }, () => client.offsets()));
       cluster.startFaults();

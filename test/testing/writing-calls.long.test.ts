@@ -16,8 +16,8 @@ const HANDLES: Record<string, (client: Client) => object> = {
 
 /** Every other method counts as a write, so a new one cannot be forgotten. */
 const NO_WRITES = `constructor close flush drain sinceCongested get entry entries watch ready
-  batches work workBatches status settings members names segments snapshots queues describeQueue list describe
-  differsFromLastBatch parts learnSegmentRoom`;
+  batches work workBatches status settings members names segments snapshots queues describeQueue
+  list describe differsFromLastBatch parts learnSegmentRoom`;
 
 function writesOf(handle: object): readonly string[] {
   const parent: unknown = Object.getPrototypeOf(handle);

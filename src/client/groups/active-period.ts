@@ -97,7 +97,7 @@ export function refused(turn: ActivePeriod<unknown>, records: unknown, cause: Lo
 
   const error = copyError(cause, {
     message: `the records up to offset ${next - 1} have no results: ${cause.message}`,
-    hint: "they come again; append their results in smaller parts, or skip them with commit(records)",
+    hint: "they come again; append their results in parts, or skip them with commit(records)",
     cause,
   });
   turn.refused = { next, error };

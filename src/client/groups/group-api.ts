@@ -129,7 +129,7 @@ export interface Group<V = Uint8Array> extends AsyncDisposable {
    * state, because those records are delivered again. It is 0 until this member is active.
    */
   readonly generation: number;
-  /** Waits for the handlers, commits according to `autoCommit`, and lets another member take over. */
+  /** Waits for the handlers, commits as `autoCommit` says, and lets another member take over. */
   close(): Promise<void>;
 }
 

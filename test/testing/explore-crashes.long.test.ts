@@ -116,7 +116,7 @@ describe("The guide to failpoints", () => {
       }`;
     const hasty = explore
       .replace("seed: 1", "nodes: 1, recoveryMs: 0")
-      .replace(/for await.*?\n  }/s, loop)
+      .replace(/await client\.group.*?\n  }\);/s, loop)
       .replace('done.has("order 2")', 'shipped.has("order 2")');
     expect(outputOf(hasty)).toContain("a crash of shipping during parcels.add() #1");
   });

@@ -46,6 +46,7 @@ import {
   unsettled,
 } from "./active-period.ts";
 import { checkWorkArguments, GroupWork, type ItemsOf, type WorkingMember } from "./group-work.ts";
+import { MissedDeletions } from "./missed-deletions.ts";
 import type { MemberStream, Results } from "./member-stream.ts";
 import { type Appendable, type Codec, encodeInputs, type LogRecord, plainOr } from "../record.ts";
 import { interruptible } from "../reading/interruptible.ts";
@@ -77,6 +78,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
   readonly #selectsKeys: boolean;
   readonly #onClosed: () => void;
   readonly #member: GroupMember;
+  readonly #deletions: MissedDeletions;
   /** Ends when the signal aborts or `close` is called. The loop then receives no more records. */
   readonly #reading = new Scope();
   /** Runs commits and appends one at a time, because none may overtake another. */
@@ -128,6 +130,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     this.#selectsKeys = keyFilter(options) !== undefined;
     this.#workersOfClient = workersOfClient;
     this.#onClosed = onClosed;
+    this.#deletions = new MissedDeletions(context, name);
 
     this.#member = new GroupMember(context, {
       name,
@@ -439,6 +442,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
         if (LogError.from(thrown).outcome === "unknown" && turn === this.#turn) this.#askLogAgain();
         throw thrown;
       }
+      this.#deletions.sought();
       this.#beginTurn(turn.generation, next);
     });
   }
@@ -521,6 +525,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
 
   #activated(opened: GroupOpened): void {
     this.#committed = opened.nextOffset;
+    this.#deletions.opened(opened);
     if (this.#turn === undefined) this.#beginTurn(opened.producerEpoch, opened.nextOffset);
     this.#commitLater();
   }
@@ -536,6 +541,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
       ...(key !== undefined && { key }),
       ...(keyPrefix !== undefined && { keyPrefix }),
       onTrimmed,
+      // A program that skips trimmed records accepts that it misses some.
+      check:
+        onTrimmed === "skip-to-start" ? undefined : (...seen) => this.#deletions.check(...seen),
       joinsMessages: true,
       signal: this.#reading.signal,
       onPassed: (position) => (turn.finished = position),

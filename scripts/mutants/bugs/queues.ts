@@ -108,4 +108,23 @@ export const QUEUE_BUGS: readonly Mutant[] = [
     ],
     simulation,
   },
+  {
+    name: "compaction-passes-jobs",
+    title: "an ordinary compaction does not wait for the jobs of a queue",
+    source: "a consumer of a compacted Kafka topic that is down for a while",
+    breaks: "A job never runs, because a later one has its key.",
+    edits: [
+      {
+        file: "runtime/replica/truncation/retention.ts",
+        find: "sealed.filter((segment) => !reaches(segment, job));",
+        replace: "sealed.filter((segment) => job === undefined || segment.bytes >= 0);",
+      },
+      {
+        file: "runtime/replica/features/compaction/compactor.ts",
+        find: 'return job?.by !== "unknown" && reaches(last, job);',
+        replace: 'return job?.by === "no consumer" && reaches(last, job);',
+      },
+    ],
+    simulation,
+  },
 ];

@@ -17,7 +17,7 @@ import {
   recordLogEnd,
 } from "../connection/calls.ts";
 import { conditionIn } from "../producer/conditions.ts";
-import { DelayLimit, runAtIn } from "../producer/delays.ts";
+import { ClusterTime, runAtIn } from "../producer/delays.ts";
 import type { OpenWorkers } from "../queues/queue.ts";
 import {
   GROUP_APPEND_OPTIONS,
@@ -69,7 +69,7 @@ const DEFAULT_MAX_RECORDS = 1000;
 
 export class LogGroup<V> implements GroupConsumer<V> {
   readonly #context: ClientContext;
-  readonly #delayLimit: DelayLimit;
+  readonly #clusterTime: ClusterTime;
   /** The log that the group reads, which may be the group's own log. */
   readonly #source: ClientContext;
   readonly #name: string;
@@ -123,7 +123,7 @@ export class LogGroup<V> implements GroupConsumer<V> {
     }
 
     this.#context = context;
-    this.#delayLimit = new DelayLimit(context);
+    this.#clusterTime = new ClusterTime(context);
     this.#source = sourceContext(context, options.source);
     this.#name = name;
     this.#options = options;
@@ -657,15 +657,15 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { next } = span;
     let maybeWritten = false;
     try {
-      if (runAtMs !== undefined && !this.#delayLimit.allows(runAtMs)) {
+      if (runAtMs !== undefined && this.#clusterTime.isMissingFor(runAtMs)) {
         await within(
           signal,
-          this.#delayLimit.check(runAtMs, () => !signal.aborted),
+          this.#clusterTime.fetch(() => !signal.aborted),
         );
       }
 
       const isCorrected = isRelative && runAtMs !== undefined;
-      const batch = isCorrected ? this.#delayLimit.corrected(given.batch, runAtMs) : given.batch;
+      const batch = isCorrected ? this.#clusterTime.corrected(given.batch, runAtMs) : given.batch;
       const results = { ...given, batch };
 
       return await this.#untilAnswered(signal, async (stream) => {

@@ -115,7 +115,7 @@ export interface PendingAppend {
   readonly span: AppendSpan | undefined;
   /**
    * True while this append must not be sent. It contains a delayed job, and the client is still
-   * checking that retention would not delete the job before it starts. Later appends wait too.
+   * fetching the cluster's time. Later appends wait too.
    */
   isHeld?: boolean;
   /** True while an earlier reader looks up the end of the log. Later appends wait too. */

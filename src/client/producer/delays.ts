@@ -97,7 +97,7 @@ const REPORTED_SKEW_MS = 10_000;
  * Corrects the delays of jobs for clock skew. Concurrent appends share the request that fetches
  * the cluster's time, and its answer is cached.
  */
-export class DelayLimit {
+export class ClusterTime {
   readonly #context: ClientContext;
   readonly #closing: AbortSignal | undefined;
   #knownUntilMs = Number.NEGATIVE_INFINITY;
@@ -114,19 +114,19 @@ export class DelayLimit {
     this.#closing = closing;
   }
 
-  /** Whether a job for the time `runAtMs` can be sent without {@link check}. */
-  allows(runAtMs: number): boolean {
+  /** Whether a job for the time `runAtMs` must wait for {@link fetch}. */
+  isMissingFor(runAtMs: number): boolean {
     const { clock } = this.#context;
     // A delay below 1 ms counts as none, because rounding up can turn `delayMs: 0` into a fraction
     // of a millisecond.
-    return runAtMs - clock.wallMs() < 1 || clock.nowMs() < this.#knownUntilMs;
+    return runAtMs - clock.wallMs() >= 1 && clock.nowMs() >= this.#knownUntilMs;
   }
 
   /**
    * Fetches the cluster's time.
    * @param isWaiting returns whether the caller still waits; a failed request is retried only then
    */
-  async check(_runAtMs: number, isWaiting: () => boolean): Promise<void> {
+  async fetch(isWaiting: () => boolean): Promise<void> {
     const { closing, policy } = this.#context;
     for (;;) {
       try {

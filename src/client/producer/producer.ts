@@ -32,7 +32,7 @@ import {
   type ConditionOptions,
   withConditionHint,
 } from "./conditions.ts";
-import { DELAY_OPTIONS, DelayLimit, type DelayOptions, runAtIn } from "./delays.ts";
+import { ClusterTime, DELAY_OPTIONS, type DelayOptions, runAtIn } from "./delays.ts";
 import { refuseOtherLog } from "../log-option.ts";
 import type { Names } from "../usage-warnings.ts";
 import { ProducerSession } from "./producer-session.ts";
@@ -127,7 +127,7 @@ export class LogProducer<V> implements Producer<V> {
   readonly #backlog: Backlog;
   readonly #sender: BatchSender;
   readonly #session: ProducerSession;
-  readonly #delayLimit: DelayLimit;
+  readonly #clusterTime: ClusterTime;
   readonly #signals = new Map<AbortSignal, SignalGroup>();
   readonly #owner: WriterOwner | undefined;
   /** The name that warnings use for an append. */
@@ -182,7 +182,7 @@ export class LogProducer<V> implements Producer<V> {
       options,
       (isRunning) => (isRunning ? owner?.hold(this) : this.#release()),
     );
-    this.#delayLimit = new DelayLimit(context, this.#session.closing);
+    this.#clusterTime = new ClusterTime(context, this.#session.closing);
   }
 
   get bufferedBytes(): number {
@@ -372,19 +372,19 @@ export class LogProducer<V> implements Producer<V> {
   }
 
   /**
-   * Delays the append of a scheduled job, and all later appends, until the client has checked that
-   * the log's retention will not delete the job before its scheduled time.
+   * Delays the append of a scheduled job, and all later appends, until the client knows the
+   * cluster's time, by which it corrects the delay.
    */
   async #holdUntilChecked(
     append: PendingAppend,
     runAtMs: number,
     isRelative: boolean,
   ): Promise<void> {
-    const limit = this.#delayLimit;
+    const time = this.#clusterTime;
     append.isHeld = true;
     try {
-      if (!limit.allows(runAtMs)) await limit.check(runAtMs, () => append.state !== "settled");
-      if (isRelative) this.#buffer.rewrite(append, limit.corrected(append.payload, runAtMs));
+      if (time.isMissingFor(runAtMs)) await time.fetch(() => append.state !== "settled");
+      if (isRelative) this.#buffer.rewrite(append, time.corrected(append.payload, runAtMs));
       append.isHeld = false;
     } catch (thrown) {
       this.#buffer.giveUp(append, copyError(LogError.from(thrown), { outcome: "failed" }));

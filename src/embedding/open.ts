@@ -47,6 +47,8 @@ import { pathOf } from "./open-path.ts";
 export interface OpenOptions extends ClientSettings {
   /** Settings of the default log. They replace the stored ones, as `admin.changeSettings` does. */
   readonly settings?: Partial<LogSettings> | undefined;
+  /** Allows `settings` that delete stored records at once. Without it, `open` refuses them. */
+  readonly confirmDeletion?: boolean | undefined;
   /** Keys of a node's configuration file, such as `{ "encryption.key.file": "orders.key" }`. */
   readonly config?: ConfigKeys | undefined;
   /** How long to wait while the directory is open elsewhere. Default: 0. */
@@ -55,6 +57,7 @@ export interface OpenOptions extends ClientSettings {
 
 const OPTIONS: Names<OpenOptions> = {
   settings: "opaque",
+  confirmDeletion: "boolean",
   config: "opaque",
   lockTimeoutMs: true,
   ...CLIENT_SETTINGS,
@@ -132,9 +135,9 @@ async function start(resolved: ResolvedConfig, options: OpenOptions): Promise<Cl
     // Until the replay has ended, the applied settings may be older than the stored ones.
     const log = running.node.defaultLog;
     const stored = log.healthy ? log.replica().settings.current() : undefined;
-    const { settings = {} } = options;
+    const { confirmDeletion, settings = {} } = options;
     if (differ(settings, stored)) {
-      const changed = await client.admin.changeSettings(settings);
+      const changed = await client.admin.changeSettings(settings, { confirmDeletion });
       const given = SETTINGS.map(({ name }) => name).filter((name) => settings[name] !== undefined);
       const servesKafka = resolved.config.kafka !== undefined;
       for (const { message } of effectNotes(given, changed, servesKafka)) logger.warn(message);

@@ -39,7 +39,11 @@ export async function changeSettings(
   context: ServiceContext,
   request: admin.ChangeSettingsRequest,
 ): Promise<admin.GetSettingsResponse> {
-  const changed = await changeTopicSettings(context, requestedChanges(request));
+  const changed = await changeTopicSettings(
+    context,
+    requestedChanges(request),
+    request.refuseDeletion,
+  );
   return { settings: toWireSettings(changed) };
 }
 

@@ -10,6 +10,7 @@ import type { ChangeSettingsRequest, WireLogSettings } from "../wire/messages/ad
 import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { confirmedLogs } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
+import { refuseDeletion } from "./deleting-changes.ts";
 
 /**
  * How long a change waits for the other partitions to copy the settings of partition 0. Their
@@ -21,15 +22,24 @@ const PARTITIONS_POLL_MS = 50;
 /**
  * Changes the settings of partition 0, which this node must lead, and waits until the other
  * partitions have copied them.
+ * @param refusesDeletion whether to refuse a change that deletes records at once
  */
 export async function changeTopicSettings(
   { clock, log, node, scheduler }: ServiceContext,
   changes: Partial<LogSettings>,
+  refusesDeletion = false,
 ): Promise<LogSettings> {
   if (partitionOf(log.name).partition > 0) throw noOwnSettings(log.name);
 
   const { proposals, settings } = log.replica();
   if (proposals.open) checkPartitions(node, log, changes);
+  const current = settings.current();
+  if (refusesDeletion && proposals.open && current !== undefined) {
+    settings.check(changes);
+    const partitions = [log, ...furtherPartitions(node, log)];
+    await refuseDeletion(partitions, { ...current, ...changes }, clock.wallMs());
+  }
+
   const changed = await settings.change(changes);
   const untilMs = clock.nowMs() + PARTITIONS_TIMEOUT_MS;
   if (isDefaultLog(log)) return changed;

@@ -25,7 +25,7 @@ describe("A list of keys", () => {
       await cluster.stop("n1");
       await cluster.restart("n1");
     } else {
-      await log.admin.changeSettings({ cleanupPolicy: "compact" });
+      await log.admin.changeSettings({ cleanupPolicy: "compact" }, { confirmDeletion: true });
     }
     expect(await keysOf(view)).toEqual(["kept"]);
   });

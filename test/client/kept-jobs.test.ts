@@ -41,7 +41,10 @@ describe("A parked job", () => {
     start(({ offset }) => (isBroken && offset === 1 ? new GiveUp("no") : undefined));
     await cluster.until(() => runs.length === 3);
 
-    await orders.admin.changeSettings({ retentionMs: 1000, retentionBytes: 1 << 30 });
+    await orders.admin.changeSettings(
+      { retentionMs: 1000, retentionBytes: 1 << 30 },
+      { confirmDeletion: true },
+    );
     await cluster.sleep(40_000);
 
     expect((await orders.offsets()).logStartOffset).toBe(0);
@@ -59,7 +62,7 @@ describe("A parked job", () => {
 describe("A queue on a compacted log", () => {
   it("runs all jobs that were added while it had no worker, and then frees them", async () => {
     const { cluster, order, orders, runs, start, values } = await withIdleQueue(3);
-    await orders.admin.changeSettings(COMPACT);
+    await orders.admin.changeSettings(COMPACT, { confirmDeletion: true });
     await order(CHANGES);
     await cluster.sleep(30_000);
 
@@ -75,7 +78,7 @@ describe("A queue on a compacted log", () => {
     await order(CHANGES);
     await orders.admin.triggerSnapshot();
 
-    await orders.admin.changeSettings(COMPACT);
+    await orders.admin.changeSettings(COMPACT, { confirmDeletion: true });
     await cluster.sleep(10_000);
     start(() => undefined);
 
@@ -85,7 +88,10 @@ describe("A queue on a compacted log", () => {
 
   it("does not delay an erasure", async () => {
     const { cluster, order, orders, values } = await withIdleQueue();
-    await orders.admin.changeSettings({ ...COMPACT, maxCompactionLagMs: 10_000 });
+    await orders.admin.changeSettings(
+      { ...COMPACT, maxCompactionLagMs: 10_000 },
+      { confirmDeletion: true },
+    );
 
     await order(CHANGES);
     await cluster.sleep(10_000);

@@ -93,7 +93,7 @@ describe("admin.redriveQueue", () => {
   it("replaces a newer value in a compacted log only with `overwrite`", async () => {
     const { admin, orders, worker } = await start({ key: "k", value: "old" });
     worker.crash();
-    await orders.admin.changeSettings({ cleanupPolicy: "compact" });
+    await orders.admin.changeSettings({ cleanupPolicy: "compact" }, { confirmDeletion: true });
     const view = orders.view({ codec: codecs.text });
     await view.put("k", "new");
 

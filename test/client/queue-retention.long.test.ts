@@ -67,7 +67,7 @@ describe("Retention beside a queue", () => {
     start(handler, {}, { order });
     await cluster.sleep(1000);
 
-    await orders.admin.changeSettings({ retentionMs: 1000 });
+    await orders.admin.changeSettings({ retentionMs: 1000 }, { confirmDeletion: true });
     await cluster.sleep(20_000);
     expect((await orders.offsets()).logStartOffset).toBe(0);
   });
@@ -77,7 +77,7 @@ describe("Retention beside a queue", () => {
     await order(["later"]);
     start(() => new RetryLater(3_600_000));
     await cluster.sleep(1000);
-    await orders.admin.changeSettings({ retentionMs: 1000 });
+    await orders.admin.changeSettings({ retentionMs: 1000 }, { confirmDeletion: true });
     await cluster.sleep(20_000);
     expect((await orders.offsets()).logStartOffset).toBe(0);
 
@@ -97,13 +97,13 @@ describe("Retention beside a queue", () => {
     await expect(dryRun(0)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     expect((await orders.offsets()).logStartOffset).toBe(0);
 
-    await orders.admin.changeSettings({ retentionMs: 1000 });
+    await orders.admin.changeSettings({ retentionMs: 1000 }, { confirmDeletion: true });
     await cluster.until(async () => (await orders.offsets()).logStartOffset === 3);
   });
 
   it("waits for a first queue and for its parked job, but a trim does not", async () => {
     const { cluster, order, orders, start, written } = await startRig();
-    await orders.admin.changeSettings({ ...KEEP, retentionMs: 1000 });
+    await orders.admin.changeSettings({ ...KEEP, retentionMs: 1000 }, { confirmDeletion: true });
     const oldest = async () => {
       await cluster.sleep(15_000);
       return (await orders.admin.segments()).segments.find(

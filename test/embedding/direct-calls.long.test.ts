@@ -46,7 +46,7 @@ describe("The client of open()", () => {
     const client = await openForTest();
     await client.producer().append("old");
     await client.admin.roll();
-    await client.admin.changeSettings({ retentionMs: 1 });
+    await client.admin.changeSettings({ retentionMs: 1 }, { confirmDeletion: true });
 
     await eventually("the trim", async () => (await client.offsets()).logStartOffset === 1);
     const read = valuesOf(client, { from: { offset: 0 } });

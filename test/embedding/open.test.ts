@@ -112,7 +112,10 @@ describe("open()", () => {
     await using log = await open(folder, { settings: { retentionBytes: null } });
     expect(await valuesOf(log)).toHaveLength(6);
 
-    await log.admin.changeSettings({ retentionBytes: 65_536, segmentBytes: 65_536 });
+    await log.admin.changeSettings(
+      { retentionBytes: 65_536, segmentBytes: 65_536 },
+      { confirmDeletion: true },
+    );
     await eventually("retention", async () => (await log.offsets()).logStartOffset > 0);
   });
 

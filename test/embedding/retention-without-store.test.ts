@@ -33,7 +33,7 @@ async function appendTwelve(log: Log): Promise<void> {
 async function fill(trimBefore?: number, retention = {}): Promise<void> {
   const remote = { remoteStorageEnable: true, localRetentionBytes: 4096 };
   const settings = { segmentBytes: 4096, ...remote, ...retention };
-  await using log = await open(data(), { config: config(), settings });
+  await using log = await open(data(), { config: config(), settings, confirmDeletion: true });
   await appendTwelve(log);
   if (trimBefore !== undefined) await log.admin.trim(trimBefore);
 
@@ -67,7 +67,11 @@ describe("retention on a single node", () => {
     await fill(trimBefore);
     loseObjects(2);
 
-    await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
+    await using log = await open(data(), {
+      config: config(),
+      settings: { retentionBytes: 8192 },
+      confirmDeletion: true,
+    });
 
     expect(await startAfterRetention(log)).toBeGreaterThan(4);
   });
@@ -79,7 +83,11 @@ describe("retention on a single node", () => {
     const confirmed = (start.mock.contexts[0] as Replica).state.remote!.segments;
     loseObjects(confirmed.length - 1);
 
-    await using log = await open(data(), { config: config(), settings: { retentionBytes: 8192 } });
+    await using log = await open(data(), {
+      config: config(),
+      settings: { retentionBytes: 8192 },
+      confirmDeletion: true,
+    });
 
     expect(await startAfterRetention(log)).toBeGreaterThan(4);
   });
@@ -93,7 +101,7 @@ describe("retention on a single node", () => {
     await fill(undefined, { retentionBytes: null });
     breakStore();
 
-    await using log = await open(data(), { config: config(), settings });
+    await using log = await open(data(), { config: config(), settings, confirmDeletion: true });
 
     await eventually("a deletion", async () => (await log.offsets()).logStartOffset > 12);
   });
@@ -109,7 +117,7 @@ describe.each([
     await fill(undefined, { retentionBytes: 1 << 20 });
     damage();
 
-    await using log = await open(data(), { config: config(), settings });
+    await using log = await open(data(), { config: config(), settings, confirmDeletion: true });
 
     expect(await startAfterRetention(log)).toBeGreaterThan(4);
   });
@@ -118,7 +126,7 @@ describe.each([
     await fill();
     damage();
 
-    await using log = await open(data(), { config: config(), settings });
+    await using log = await open(data(), { config: config(), settings, confirmDeletion: true });
 
     await eventually("the warning", () => warnings().includes("retention and compaction wait"));
     expect((await log.offsets()).logStartOffset).toBe(0);
@@ -127,7 +135,7 @@ describe.each([
   it("serves a new group of another log while its retention waits", async () => {
     await fill(undefined, { retentionKeepUnprocessed: true });
     damage();
-    await using log = await open(data(), { config: config(), settings });
+    await using log = await open(data(), { config: config(), settings, confirmDeletion: true });
     const from = await log
       .producer()
       .append({ value: "new" })

@@ -76,7 +76,7 @@ describe.each(DELETING)("open() with the settings %j", (settings) => {
     const hasWarned = () => stderr.mock.calls.join().includes("ignores retention and compaction");
 
     {
-      await using log = await open(folder, { settings });
+      await using log = await open(folder, { settings, confirmDeletion: true });
       await log.producer().append(RECORD);
       await rollAndAwait(log, "the warning", hasWarned);
       const snapshot = log.admin.triggerSnapshot();
@@ -90,7 +90,7 @@ describe.each(DELETING)("open() with the settings %j", (settings) => {
   it("still shrinks an ordinary folder", async () => {
     await fill(6, 4096, RECORD.value);
 
-    await using log = await open(folder, { settings });
+    await using log = await open(folder, { settings, confirmDeletion: true });
 
     await rollAndAwait(log, "the first record is gone", () => hasShrunk(log));
   });
@@ -104,7 +104,7 @@ describe("a snapshot without the program", () => {
     {
       await using log = await open(folder);
       expect((await log.admin.triggerSnapshot()).cleanup?.snapshot).toBe("none");
-      await log.admin.changeSettings({ cleanupPolicy: "compact" });
+      await log.admin.changeSettings({ cleanupPolicy: "compact" }, { confirmDeletion: true });
     }
 
     expect(await runProgram(0)).toBe(8);
@@ -118,7 +118,10 @@ describe("retention in an ordinary folder", () => {
     await fill(24, 2 << 20, "x".repeat(500_000));
     const read = vi.spyOn(LogReader.prototype, "readPinned");
 
-    await using log = await open(folder, { settings: { retentionBytes: 2 << 20 } });
+    await using log = await open(folder, {
+      settings: { retentionBytes: 2 << 20 },
+      confirmDeletion: true,
+    });
     await rollAndAwait(log, "the first record is gone", () => hasShrunk(log));
 
     expect(Math.max(...read.mock.calls.map(([from]) => from))).toBeLessThan(12);
@@ -132,7 +135,7 @@ describe("retention in an ordinary folder", () => {
     const at = bytes.indexOf(RECORD.value);
     writeFileSync(join(folder, "log", first), bytes.fill("y", at, at + 10));
 
-    await using log = await open(folder, { settings });
+    await using log = await open(folder, { settings, confirmDeletion: true });
 
     await rollAndAwait(log, "the segment is gone", () => !segments().includes(first));
   });

@@ -97,7 +97,7 @@ const OPERATIONS = [
     arm: swapAt("snapshot.saved"),
     run: async (log) => {
       await fill(log);
-      await log.admin.changeSettings({ retentionBytes: 65_536 });
+      await log.admin.changeSettings({ retentionBytes: 65_536 }, { confirmDeletion: true });
       await untilTrimmed(log);
       await log.admin.triggerSnapshot();
     },

@@ -152,7 +152,9 @@ export const LOOKUP = {
   getOpen: {
     ...inProcess(lookingUp(library("get"))),
     prepare: async (trial) => {
-      await withLog(trial, ({ admin }) => admin.changeSettings({ cleanupPolicy: "compact" }));
+      await withLog(trial, ({ admin }) =>
+        admin.changeSettings({ cleanupPolicy: "compact" }, { confirmDeletion: true }),
+      );
       await fill(trial);
     },
   },

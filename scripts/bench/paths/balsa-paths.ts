@@ -31,7 +31,7 @@ export const openBalsa: OpenPathClient = async (addresses, value) => {
       return () => records.next();
     },
     getter: async (role) => {
-      await client.admin.changeSettings({ cleanupPolicy: "compact" });
+      await client.admin.changeSettings({ cleanupPolicy: "compact" }, { confirmDeletion: true });
       const view = (await connectTo(role)).view();
       return () => view.get(KEY);
     },
@@ -59,7 +59,7 @@ async function numberedLog(
   connectTo: (role: Role) => Promise<Client>,
 ): Promise<NumberedLog> {
   // A view needs this policy. The reads by offset get it too, so that all read the same log.
-  await client.admin.changeSettings({ cleanupPolicy: "compact" });
+  await client.admin.changeSettings({ cleanupPolicy: "compact" }, { confirmDeletion: true });
   const { highWatermark: first } = await client.offsets();
   const producer = client.producer();
 

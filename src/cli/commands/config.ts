@@ -114,9 +114,10 @@ export const set = defineCommand({
     const { before, after, changes } = await withLog(args, async (log, client) => {
       const current = await log.admin.settings();
       const wanted = withImpliedLimits(current, given);
-      if (!args.yes) await confirmDeletions(client, log, wanted);
+      const confirmDeletion = args.yes || (await confirmDeletions(client, log, wanted));
 
-      return { before: current, after: await log.admin.changeSettings(wanted), changes: wanted };
+      const changed = await log.admin.changeSettings(wanted, { confirmDeletion });
+      return { before: current, after: changed, changes: wanted };
     });
 
     const names = [...SETTING_NAMES.values()].filter((name) => name in changes);

@@ -1,72 +1,11 @@
 import type { LogSettings } from "../../client/index.ts";
-import { keyHistoryWarning } from "../../common/log-hints.ts";
-import type { DeletingSetting, SettingName } from "../../common/log-settings.ts";
+import type { SettingName } from "../../common/log-settings.ts";
 import { formatDuration } from "../../common/text/quantity.ts";
 import { effectNotes } from "../../runtime/config/setting-effects.ts";
 import { compacts, deletes } from "../../statemachine/settings.ts";
 import { settingKey, valueText } from "./settings-text.ts";
 
 const DAY_MS = 24 * 60 * 60 * 1000;
-
-type Limit = "retentionMs" | "retentionBytes" | "deleteRetentionMs" | "minCompactionLagMs";
-
-/** Records that a change of one setting lets the nodes delete. */
-export interface Deletion {
-  readonly setting: DeletingSetting;
-  readonly records: string;
-}
-
-/** Describes the records that the settings `after` would delete and the settings `before` keep. */
-export function deletionsBy(before: LogSettings, after: LogSettings): readonly Deletion[] {
-  const lowered = (name: Limit, applies: typeof deletes, records: (limit: string) => string) => {
-    const limitIn = (settings: LogSettings) =>
-      (applies(settings) ? settings[name] : null) ?? Number.POSITIVE_INFINITY;
-    return limitIn(after) < limitIn(before) && records(valueText(name, after[name]));
-  };
-
-  const cost = keyHistoryWarning(after);
-  const hasLimit = (after.retentionMs ?? after.retentionBytes) !== null;
-  const turnedOff = (name: DeletingSetting, records: string) =>
-    before[name] === true && after[name] === false && records;
-
-  const found: Record<DeletingSetting, string | false> = {
-    retentionMs: lowered(
-      "retentionMs",
-      deletes,
-      (age) => `records that are older than ${age}${cost}`,
-    ),
-    retentionBytes: lowered(
-      "retentionBytes",
-      deletes,
-      (size) => `the oldest records, down to ${size}${cost}`,
-    ),
-    retentionKeepUnprocessed:
-      hasLimit &&
-      turnedOff(
-        "retentionKeepUnprocessed",
-        "unprocessed records that are beyond the retention limits",
-      ),
-    minCompactionLagMs: lowered(
-      "minCompactionLagMs",
-      compacts,
-      () => "all records of a key but the newest",
-    ),
-    deleteRetentionMs: lowered(
-      "deleteRetentionMs",
-      compacts,
-      (age) => `tombstones, ${age} after their compaction`,
-    ),
-    compactionKeepLastRecord:
-      compacts(after) &&
-      turnedOff("compactionKeepLastRecord", "an expired tombstone at the end of the log"),
-    // These two decide only whether and how soon the limits above apply.
-    cleanupPolicy: false,
-    maxCompactionLagMs: false,
-  };
-  return Object.entries(found).flatMap(([setting, records]) =>
-    records === false ? [] : { setting: setting as DeletingSetting, records },
-  );
-}
 
 /** Returns notes on those of the `given` settings that do not do what a user may expect. */
 export function notesOn(given: Partial<LogSettings>, settings: LogSettings): readonly string[] {
@@ -79,7 +18,7 @@ export function unaskedDeletions(
   given: Partial<LogSettings>,
   settings: LogSettings,
 ): string | undefined {
-  const limit = (name: Limit): string | false =>
+  const limit = (name: "retentionMs" | "retentionBytes"): string | false =>
     deletes(settings) && settings[name] !== null && valueText(name, settings[name]);
   const [age, size] = [limit("retentionMs"), limit("retentionBytes")];
   const effects: readonly (readonly [SettingName, string | false])[] = [

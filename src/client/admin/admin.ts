@@ -35,7 +35,7 @@ import {
 } from "./members.ts";
 import { withOneTimeout } from "./one-timeout.ts";
 import { confirmedNames, type Names, namesOf, seekGroup, type SeekGroupOptions } from "./names.ts";
-import { changeSettings, confirmedSettings } from "./settings.ts";
+import { changeSettings, type ChangeSettingsOptions, confirmedSettings } from "./settings.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { bestStatus, type ClusterStatus, clusterStatus } from "./status.ts";
 import { atMember, callMember, type MemberOptions } from "./member-calls.ts";
@@ -58,8 +58,14 @@ export interface Admin extends QueueAdmin {
    * Returns the log's replicated settings. They include every change that has been acknowledged.
    */
   settings(options?: MemberOptions): Promise<LogSettings>;
-  /** Changes the given settings. Resolves with all settings when the change is in force. */
-  changeSettings(changes: Partial<LogSettings>, options?: CallOptions): Promise<LogSettings>;
+  /**
+   * Changes the given settings. Resolves with all settings when the change is in force. A change
+   * that deletes records at once needs `confirmDeletion`.
+   */
+  changeSettings(
+    changes: Partial<LogSettings>,
+    options?: ChangeSettingsOptions,
+  ): Promise<LogSettings>;
   /** Moves the log start forward, at most to the high watermark. Deletes whole segments only. */
   trim(beforeOffset: number, options?: CallOptions): Promise<{ readonly logStartOffset: number }>;
   /**
@@ -156,7 +162,7 @@ const NEW_MEMBER: NamesOf<NewMember & Pick<MemberChangeOptions, "dryRun">> = {
 const SIGNATURES: Signatures<Admin> = {
   status: [CALL_OPTIONS],
   settings: [MEMBER_OPTIONS],
-  changeSettings: ["opaque", CALL_OPTIONS],
+  changeSettings: ["opaque", { confirmDeletion: "boolean", ...CALL_OPTIONS }],
   trim: [true, CALL_OPTIONS],
   triggerSnapshot: [CALL_OPTIONS],
   roll: [{ withoutRecords: "boolean", ...CALL_OPTIONS }],

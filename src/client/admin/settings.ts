@@ -11,6 +11,11 @@ import { shownOption } from "../shown-values.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { atConfirmedLeader } from "./member-calls.ts";
 
+export interface ChangeSettingsOptions extends CallOptions {
+  /** Allows a change that deletes records at once. Without it, such a change is refused. */
+  readonly confirmDeletion?: boolean | undefined;
+}
+
 export function confirmedSettings(
   context: ClientContext,
   options: CallOptions,
@@ -99,7 +104,7 @@ function checkedType({ kind, name: key }: Setting, value: string | boolean): str
 export async function changeSettings(
   context: ClientContext,
   changes: Partial<LogSettings>,
-  options?: CallOptions,
+  options?: ChangeSettingsOptions,
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
   const { meansTopic, name } = context.binding;
@@ -111,7 +116,7 @@ export async function changeSettings(
     throw noOwnSettings(exactName(name));
   }
 
-  const request = toWireChanges(changes);
+  const request = { ...toWireChanges(changes), refuseDeletion: options?.confirmDeletion !== true };
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);
   if (settings === null) throw new LogError("UNAVAILABLE", "the node answered without settings");
   return fromWireSettings(settings);

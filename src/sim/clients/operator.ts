@@ -31,7 +31,9 @@ export class Operator extends Program {
     if (draw < 0.25) return admin.trim(this.#drawTrim()).then(() => "operator.trimmed");
     if (draw < 0.5) return admin.triggerSnapshot().then(() => "operator.snapshot");
     if (draw < 0.7) return admin.roll().then(() => "operator.rolled");
-    return admin.changeSettings(this.#drawSettings()).then(() => "operator.settings");
+    return admin
+      .changeSettings(this.#drawSettings(), { confirmDeletion: true })
+      .then(() => "operator.settings");
   }
 
   /**

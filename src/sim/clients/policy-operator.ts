@@ -1,4 +1,5 @@
 import { LogError } from "../../common/errors.ts";
+import type { LogSettings } from "../../common/log-settings.ts";
 import { randomInteger } from "../../common/ports.ts";
 import { drawBatch, tombstoneBatch } from "./batch.ts";
 import { Program, type Run } from "./program.ts";
@@ -25,15 +26,17 @@ export class PolicyOperator extends Program {
     const pause = (maxMs: number) => run.host.sleep(randomInteger(this.random, 1, maxMs));
     const empties = this.random.next() < 0.5;
     const snapshot = () => admin.triggerSnapshot().catch((thrown: unknown) => this.#failed(thrown));
+    const change = (settings: Partial<LogSettings>) =>
+      admin.changeSettings(settings, { confirmDeletion: true });
     return [
       () => this.#write(run, 8, empties),
       () => (empties ? snapshot() : Promise.race([snapshot(), pause(1500)])),
-      () => admin.changeSettings({ cleanupPolicy: "delete", remoteStorageEnable: true }),
+      () => change({ cleanupPolicy: "delete", remoteStorageEnable: true }),
       () => this.#write(run, 30, false),
       () => pause(4000),
-      () => admin.changeSettings({ cleanupPolicy: "delete", remoteStorageEnable: false }),
+      () => change({ cleanupPolicy: "delete", remoteStorageEnable: false }),
       () => this.#trimAll(run),
-      () => admin.changeSettings({ cleanupPolicy: "compact" }),
+      () => change({ cleanupPolicy: "compact" }),
     ];
   }
 

@@ -83,6 +83,8 @@ export interface ChangeSettingsRequest {
   readonly changes: WireLogSettings | null;
   /** Settings that become unlimited: segment_ms, retention_ms, retention_bytes. */
   readonly unlimited: readonly string[];
+  /** If true, a change that would at once delete records fails with INVALID_ARGUMENT. */
+  readonly refuseDeletion?: boolean | undefined;
 }
 
 export interface TrimRequest {

@@ -163,7 +163,9 @@ export async function applySettings(
   log: ToldLog,
   changes: Partial<LogSettings>,
 ): Promise<void> {
-  await site.insist("change settings", () => topicHandle(site, log).admin.changeSettings(changes));
+  await site.insist("change settings", () =>
+    topicHandle(site, log).admin.changeSettings(changes, { confirmDeletion: true }),
+  );
   for (const one of partitionsOf(site, log)) {
     age(one, site.wallMs);
     one.settings = { ...one.settings, ...changes };

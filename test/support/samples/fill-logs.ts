@@ -82,7 +82,9 @@ async function fill(log: Log | Client, kind: SampleCluster["kind"], filling: Fil
   }
 
   if (hasNames) await moveGroup(log);
-  if (kind === "compacted") await log.admin.changeSettings(SETTINGS.compacted);
+  // The clients of releases before cluster version 15 do not know this option.
+  const confirmed = release.clusterVersion >= 15 ? { confirmDeletion: true } : {};
+  if (kind === "compacted") await log.admin.changeSettings(SETTINGS.compacted, confirmed);
   else await log.admin.trim(TRIMMED);
 
   // A backup ends with the last segment that holds a record.

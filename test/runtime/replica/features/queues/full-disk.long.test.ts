@@ -81,7 +81,9 @@ describe("A queue on nearly full disks", () => {
     const { client, cluster, simulation, count } = await withBacklog(40);
     // Retention would wait for the jobs of a queue that begins earlier.
     await RawWorker.join(cluster, { firstOffset: 40 });
-    await cluster.result(client.admin.changeSettings({ retentionMs: 20_000 }));
+    await cluster.result(
+      client.admin.changeSettings({ retentionMs: 20_000 }, { confirmDeletion: true }),
+    );
     for (const host of simulation.hosts) {
       leaveFree(host, lowBytes(simulation.options) / 2 - 1000);
       host.wallSkewMs += 86_400_000;

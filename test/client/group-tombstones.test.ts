@@ -72,7 +72,7 @@ describe("A tombstone", () => {
     await deleteA();
     await orders.admin.triggerSnapshot();
     await compactOften();
-    await orders.admin.changeSettings({ deleteRetentionMs: 0 });
+    await orders.admin.changeSettings({ deleteRetentionMs: 0 }, { confirmDeletion: true });
     await orders.admin.triggerSnapshot();
     expect(await values("orders")).toEqual(["2", "null", "5"]);
 

@@ -209,7 +209,7 @@ function checkJobs(offsets: readonly number[], selects: boolean, hint: string): 
   }
 }
 
-/** Handles `DelayLimit`, which asks for the time from which a delay counts. Followers answer too. */
+/** Handles `DelayLimit`, which asks for the time from which a delay counts. Any node answers. */
 export async function delayLimit({ clock, log }: ServiceContext): Promise<DelayLimitResponse> {
   const { queues, reader } = log.replica();
   // A node that is cut off from the leader may not know the log's time.

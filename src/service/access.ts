@@ -1,5 +1,5 @@
 import { createHash, timingSafeEqual } from "node:crypto";
-import { isThisMachine } from "../common/address.ts";
+import { isLoopback, isThisMachine } from "../common/address.ts";
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME, isLogId, isLogName, type LogId } from "../common/log-id.ts";
 import { membersOf } from "../common/membership.ts";
@@ -50,13 +50,27 @@ const MONITOR = "monitor";
 /** Any node may make these calls, because this node's log may not name a new member yet. */
 const CALLS_OF_ANY_NODE: ReadonlySet<string> = new Set(["Status", "Members"]);
 
+/** The calls that a follower makes at the leader for an append over HTTP. */
+const RELAYED_CALLS = ["Append", "OpenName", "CheckRepeat"] as const;
+export type RelayedCall = (typeof RELAYED_CALLS)[number];
+
+/**
+ * The metadata with which a member names the caller of a relayed call: the name and the serial
+ * number of a client's certificate, or `anybody`.
+ */
+const CALLER_KEY = "balsa-caller";
+const CERTIFIED_CALLER = /^balsa:client:(\S+) (\S*)$/;
+
+/** A call, or a request that has no path because it is not a call of the client port. */
+type AnyCall = Omit<GuardedCall, "path"> & { readonly path?: string };
+
 /** Returns the call that a caller with this token, or with none, would make on the client port. */
 function callWithToken(path: string, connection: Connection, token?: string): GuardedCall {
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
   return { path, connection, headers };
 }
 
-function nameOf({ path }: GuardedCall): string {
+function nameOf({ path = "" }: AnyCall): string {
   return path.slice(path.lastIndexOf("/") + 1);
 }
 
@@ -138,19 +152,36 @@ export class AccessControl implements PortGuard {
   }
 
   /** Does what {@link refusal} does for `/metrics`, which has the same text as `Diagnostics`. */
-  refusalOfMetrics(caller: Omit<GuardedCall, "path">): LogError | undefined {
+  refusalOfMetrics(caller: AnyCall): LogError | undefined {
     const { rights, fault } = this.#lookUp(caller);
     const mayScrape = rights.includes(METRICS_RIGHT) || grants(rights, "inspect", DEFAULT_LOG_NAME);
     return mayScrape ? undefined : lacking("the right metrics, inspect or read", fault);
   }
 
   /** Whether the caller has any right, even if that allows no call. */
-  knows(caller: Omit<GuardedCall, "path">): boolean {
+  knows(caller: AnyCall): boolean {
     return this.#lookUp(caller).rights.length > 0;
   }
 
-  rightsOf(call: Omit<GuardedCall, "path">): readonly Right[] {
+  rightsOf(call: AnyCall): readonly Right[] {
     return this.#identify(call).rights;
+  }
+
+  /**
+   * Returns the metadata with which the leader identifies this caller. The leader then looks up
+   * the rights in its own rules.
+   * @param leader the address to which the metadata is sent
+   */
+  credentialsOf({ connection, headers }: AnyCall, leader: string): Record<string, string> {
+    const { authorization } = headers;
+    const { caller } = connection;
+    // Without TLS, a token must not leave this machine, and nobody can tell a member.
+    if (caller === undefined) return authorization && isLoopback(leader) ? { authorization } : {};
+    if (authorization !== undefined) return { authorization };
+
+    const { name, serial = "" } = caller;
+    const isClient = name?.kind === "client";
+    return { [CALLER_KEY]: isClient ? `balsa:client:${name.name} ${serial}` : "anybody" };
   }
 
   /** Identifies a caller that gives its token by other means than a header, as Kafka's do. */
@@ -229,6 +260,21 @@ export class AccessControl implements PortGuard {
     return { identity, rights: ["read:*"] };
   }
 
+  /** Returns the caller for whom a member makes this call, if it does so. */
+  #relayedCaller(call: AnyCall, nodeId: string): Identified | undefined {
+    const named = call.headers[CALLER_KEY]?.toString();
+    if (named === undefined || !RELAYED_CALLS.some((one) => one === nameOf(call))) return undefined;
+    if (this.#members()?.includes(nodeId) !== true) return undefined;
+
+    const [, client, serial = ""] = CERTIFIED_CALLER.exec(named) ?? [];
+    const anybody = { identity: "anybody", rights: this.rules?.anonymous ?? [] };
+    if (client === undefined) return anybody;
+
+    const isRevoked = [serial, `leaf:${serial}`].some((one) => this.rules?.revoked.has(one));
+    if (isRevoked) return { ...anybody, fault: "its certificate was revoked" };
+    return this.#identifyClient(client);
+  }
+
   #identifyClient(name: string): Identified {
     const identity = `balsa:client:${name}`;
     const unlisted: readonly Right[] = name === MONITOR ? [METRICS_RIGHT] : [];
@@ -267,13 +313,14 @@ export class AccessControl implements PortGuard {
   }
 
   /** Leaves out the right `metrics`, because any other right allows asking about the cluster. */
-  #identify(call: Omit<GuardedCall, "path">): Identified {
+  #identify(call: AnyCall): Identified {
     const found = this.#lookUp(call);
     if (!found.rights.includes(METRICS_RIGHT)) return found;
     return { ...found, rights: found.rights.filter((right) => right !== METRICS_RIGHT) };
   }
 
-  #lookUp({ headers, connection }: Omit<GuardedCall, "path">): Identified {
+  #lookUp(call: AnyCall): Identified {
+    const { headers, connection } = call;
     const { authorization } = headers;
     const { rules } = this;
     const { caller } = connection;
@@ -283,7 +330,9 @@ export class AccessControl implements PortGuard {
     if (authorization !== undefined) return this.#holder(authorization, connection);
 
     const { name, fault } = caller ?? {};
-    if (name?.kind === "node") return this.#identifyNode(name.name);
+    if (name?.kind === "node") {
+      return this.#relayedCaller(call, name.name) ?? this.#identifyNode(name.name);
+    }
     if (name !== undefined) return this.#identifyClient(name.name);
     return { identity: "anybody", rights: rules?.anonymous ?? [], ...(fault && { fault }) };
   }

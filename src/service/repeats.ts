@@ -20,7 +20,7 @@ export async function checkRepeat(
 }
 
 /** Whether the checksums are those of another batch than the name's last one. */
-export async function differsFromLastBatch(
+async function differsFromLastBatch(
   { log }: ServiceContext,
   { name, sequence, checksums }: CheckRepeatRequest,
 ): Promise<boolean> {

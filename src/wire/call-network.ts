@@ -26,8 +26,14 @@ export interface CallNetwork {
   /**
    * @param clusterId a node of another cluster refuses the calls with `CLUSTER_MISMATCH`
    * @param logId the log that the calls concern. If omitted, they concern the default log.
+   * @param metadata what each call carries besides, if the network has metadata
    */
-  channel(address: string, clusterId: string | undefined, logId?: LogId): Channel;
+  channel(
+    address: string,
+    clusterId: string | undefined,
+    logId?: LogId,
+    metadata?: Readonly<Record<string, string>>,
+  ): Channel;
   /**
    * Returns the milliseconds since calls to `address` (if omitted, to any node) last waited behind
    * data on a slow link. Time limits restart at that moment. A network without this method has no

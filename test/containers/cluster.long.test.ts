@@ -164,12 +164,11 @@ describe.runIf(engine)("nodes in containers", () => {
     });
     await cluster.caughtUp(PATIENTLY);
 
-    // An HTTP client on the host must be able to follow a follower's redirect.
+    // A follower passes the append of an HTTP client on the host on to the leader.
     await eventually("an append by HTTP", async () => {
       const url = `http://${cluster.addresses(await followerOf(cluster)).http}/records`;
-      const { ok, redirected, url: last } = await fetch(url, { method: "POST", body: "hello" });
-      expect(new URL(last).hostname).toBe("127.0.0.1");
-      return ok && redirected ? true : undefined;
+      const { ok } = await fetch(url, { method: "POST", body: "hello", redirect: "manual" });
+      return ok ? true : undefined;
     });
 
     // Another container that knows only a follower must find its way to the leader.

@@ -174,17 +174,19 @@ describe.runIf(await engineAnswers())("a cluster with every option of Testcontai
 
   it("leads other containers to the leader without a name below localhost", async () => {
     expect(cluster.networkEndpoints.join()).not.toContain("localhost");
-    for (const [ask, port] of [
-      [redirectOf, "http"],
-      [leaderInStatus, "grpc"],
-      [leaderInStream, "grpc"],
-    ] as const) {
+    for (const ask of [leaderInStatus, leaderInStream]) {
       const [named, leader] = await eventually("a follower that names the leader", async () => {
         const found = await cluster.leader(PATIENTLY);
         const answer = await ask(found === "n1" ? "n2" : "n1");
         return answer === undefined ? undefined : ([answer, found] as const);
       });
-      expect(named).toBe(cluster.networkAddresses(leader)[port]);
+      expect(named).toBe(cluster.networkAddresses(leader).grpc);
+    }
+  });
+
+  it("takes an append by HTTP at each node, under the name that other containers dial", async () => {
+    for (const node of cluster.nodes) {
+      await eventually("an append", async () => (await statusOfAppend(node)) === 200);
     }
   });
 
@@ -249,15 +251,14 @@ describe.runIf(await engineAnswers())("a job that shares its engine", () => {
   });
 });
 
-async function redirectOf(node: string): Promise<string | undefined> {
+async function statusOfAppend(node: string): Promise<number | undefined> {
   const headers = { host: cluster.networkAddresses(node).http };
   const post = request(`http://${cluster.addresses(node).http}/records`, {
     method: "POST",
     headers,
   });
   const [response] = (await once(post.end("x"), "response")) as [IncomingMessage];
-  expect(response.resume().statusCode).not.toBe(403);
-  return response.headers.location && new URL(response.headers.location).host;
+  return response.resume().statusCode;
 }
 
 /** Sends one message to a follower, under the name that another container would dial. */

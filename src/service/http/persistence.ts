@@ -2,7 +2,6 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { FIRST_CALL_TIMEOUT_MS } from "../../common/limits.ts";
 import type { Connection, Connections } from "../../wire/ports/connections.ts";
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
-import { RELAYED } from "./relay.ts";
 
 /**
  * How long a connection may be idle. nginx and the balancers of clouds keep one for up to ten
@@ -18,7 +17,6 @@ export class PersistentConnection {
   readonly connection: Connection;
   readonly #connections: Connections;
   readonly #tls: TlsCredentials | undefined;
-  readonly #handshakeOptions: TlsCredentials["options"] | undefined;
   readonly #handshakeAuthority: string | undefined;
   #answered = 0;
   #pipelined = 0;
@@ -27,7 +25,6 @@ export class PersistentConnection {
   constructor(connections: Connections, connection: Connection, tls?: TlsCredentials) {
     this.#connections = connections;
     this.#tls = tls;
-    this.#handshakeOptions = tls?.options;
     this.#handshakeAuthority = authorityOf(tls);
     this.connection = connection;
     connection.socket.setNoDelay(true);
@@ -67,7 +64,7 @@ export class PersistentConnection {
     // The connection is ending, so this request would never get its answer.
     if (!request.socket.writable) return;
     // A caller of HTTP/1.0 may take the end of the connection for the end of the answer.
-    if (request.httpVersion === "1.0" || this.#mayBeCut(request)) closeAfter(response);
+    if (request.httpVersion === "1.0" || this.#mayBeCut()) closeAfter(response);
 
     // Unless the request is kept, its client has a fixed time to take the answer.
     this.#connections.idleFor(this.connection, FIRST_CALL_TIMEOUT_MS);
@@ -83,14 +80,11 @@ export class PersistentConnection {
 
   /**
    * Whether this connection may soon be cut without notice. A full port replaces idle connections,
-   * so a crowded one keeps no further ones. A follower cuts its connection when the certificate
-   * that it saw here expires or is revoked. And an authority that this node has left may be the
+   * so a crowded one keeps no further ones. And an authority that this node has left may be the
    * next thing to go. A renewal ends no other connection, or all would need a handshake at once.
    */
-  #mayBeCut({ headers }: IncomingMessage): boolean {
-    if (this.#handshakeOptions !== this.#tls?.options) {
-      if (RELAYED in headers || this.#handshakeAuthority !== authorityOf(this.#tls)) return true;
-    }
+  #mayBeCut(): boolean {
+    if (this.#handshakeAuthority !== authorityOf(this.#tls)) return true;
     return this.isNew && this.#connections.isCrowded(this.connection.address);
   }
 }

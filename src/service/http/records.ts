@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import type { Agent, IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { isIP } from "node:net";
 import { crossSiteRefusal, hostOf, isTestNetworkAlias } from "../../common/address.ts";
 import {
@@ -23,19 +23,16 @@ import {
 import type { Scheduler } from "../../common/ports.ts";
 import { Scope, within } from "../../common/scope.ts";
 import { jsonLine } from "../../common/text/json-line.ts";
-import { leaderIn } from "../../runtime/node-api.ts";
 import { clusterMismatch, visibleError } from "../../wire/call-network.ts";
 import { CLUSTER_ID_KEY } from "../../wire/grpc/grpc-channel.ts";
 import type { GuardedCall } from "../../wire/grpc/grpc-port.ts";
 import { LOG_ID_KEY } from "../../wire/log-routing.ts";
 import { logService } from "../../wire/protos.ts";
-import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import type { AccessControl } from "../access.ts";
 import type { ServiceContext } from "../context.ts";
 import { bodyDecoder } from "./body.ts";
 import type { Capacity, Place } from "./capacity.ts";
 import { challengeOf, IDENTITY_HINT } from "./challenge.ts";
-import { leaderRoutes } from "./leader-routes.ts";
 import {
   ALLOW,
   awaitsContinue,
@@ -49,22 +46,24 @@ import { abortResponse, HEARTBEAT_MS, postponeEvents, SAFE_HEADERS } from "./out
 import { closeAfter, type PersistentConnection } from "./persistence.ts";
 import { appendQueryOf, queryOf } from "./query.ts";
 import { serveRead } from "./read.ts";
-import { Relay, relayAgent, RELAYED } from "./relay.ts";
-import { type AppendHandlers, Upload } from "./upload.ts";
+import { Relay } from "./relay.ts";
+import { Upload } from "./upload.ts";
 import { otherPartitions, refuseWholeTopic } from "./url.ts";
 import { idOfLog } from "../logs.ts";
+import type { PendingAppends } from "../pending-appends.ts";
 import type { ServedLogs } from "../served-logs.ts";
 
 /** The handlers that the HTTP records endpoint shares with the gRPC service. */
-export interface LogHandlers extends AppendHandlers {
+export interface LogHandlers {
+  readonly context: ServiceContext;
+  readonly pending: PendingAppends;
   readonly logs: ServedLogs;
   readonly access: AccessControl | undefined;
 }
 
 interface RecordsOptions extends LogHandlers {
   readonly scheduler: Scheduler;
-  readonly tls: TlsCredentials | undefined;
-  /** `http` or `https`. Redirects to other nodes use the same scheme. */
+  /** `http` or `https`. */
   readonly scheme: string;
   readonly capacity: Capacity;
   /**
@@ -82,9 +81,6 @@ interface Exchange {
   readonly log: string;
   context?: ServiceContext;
   upload?: Upload | undefined;
-  routes?: ReturnType<typeof leaderRoutes>;
-  /** Whether a follower can pass the append on to the leader with the caller's rights. */
-  isRelayable?: boolean;
 }
 
 interface HttpCall extends GuardedCall {
@@ -143,13 +139,29 @@ const INTERRUPTED = 520;
 /** The default hints for errors that carry none. */
 const HINTS: Partial<Readonly<Record<ErrorCode, string>>> = {
   PERMISSION_DENIED: IDENTITY_HINT,
-  NOT_LEADER: "`balsa status` shows the leader: send it there",
+  NOT_LEADER: "the leader is changing: try again",
   NO_QUORUM: "a majority of the nodes must be up: `balsa status`",
 };
+
+const CALLER_LEFT = new LogError("ABORTED", "the caller has left", { outcome: "unknown" });
 
 function stopping(outcome: Outcome): LogError {
   const hint = "send the request to another node, or again after the restart";
   return new LogError("UNAVAILABLE", "this node is stopping", { outcome, hint });
+}
+
+/**
+ * Returns a function that gives a signal which is aborted when the response ends. The signal is
+ * made on first use, because the leader's own appends need none.
+ */
+function signalOf(response: ServerResponse): () => AbortSignal {
+  let ended: AbortController | undefined;
+  return () => {
+    if (ended === undefined) response.once("close", () => ended?.abort(CALLER_LEFT));
+    ended ??= new AbortController();
+    if (response.destroyed) ended.abort(CALLER_LEFT);
+    return ended.signal;
+  };
 }
 
 /** Serves `/records` and `/logs/NAME/records`: appends with POST, reads and tails with GET. */
@@ -157,12 +169,10 @@ export class HttpRecords {
   readonly #options: RecordsOptions;
   /** The requests that are being served. */
   readonly #open = new Map<Exchange, HttpCall>();
-  readonly #agent: Agent;
   #state: "serving" | "stopping" | "stopped" = "serving";
 
   constructor(options: RecordsOptions) {
     this.#options = options;
-    this.#agent = relayAgent(options.tls);
   }
 
   /**
@@ -177,10 +187,9 @@ export class HttpRecords {
     this.#state = "stopped";
     for (const exchange of this.#openAppends()) {
       if (exchange.response.headersSent) continue;
-      void this.#refuse(exchange, stopping(exchange.upload === undefined ? "failed" : "unknown"));
+      this.#refuse(exchange, stopping(exchange.upload === undefined ? "failed" : "unknown"));
     }
     await this.#untilAppendsEnd(LAST_ANSWERS_MS);
-    this.#agent.destroy();
   }
 
   #openAppends(): Exchange[] {
@@ -210,8 +219,7 @@ export class HttpRecords {
     persistent: PersistentConnection,
     log: string,
   ): Promise<void> {
-    const { method, headers } = request;
-    const { pending } = this.#options;
+    const { method } = request;
     const exchange: Exchange = { request, response, log };
     try {
       checkMethod(request);
@@ -222,23 +230,15 @@ export class HttpRecords {
       const { call, place } = this.#admit(exchange, persistent);
       if (persistent.isNew) await this.#options.takeTurn();
       const context = await this.#contextOf(exchange, call);
+      exchange.context = context;
 
-      const query = method === "POST" ? appendQueryOf(request) : undefined;
-      const rights = this.#options.access?.rightsOf(call);
-      const upload = query && new Upload({ context, pending, rights }, headers, query);
-      // A follower can pass a token on, but not a certificate.
-      const isByCertificate = call.connection.caller?.name !== undefined && !headers.authorization;
-      Object.assign(exchange, { context, upload, isRelayable: !isByCertificate });
-
-      if (upload === undefined) {
-        if (hasBody(headers)) await this.#refuseBody(exchange);
-        await serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
-      } else await this.#append(exchange, context, upload, place);
+      if (method === "POST") await this.#append(exchange, context, call, place);
+      else await this.#read(exchange, context);
     } catch (thrown) {
       // `close` has answered already.
       if (this.#state === "stopped" && response.headersSent) return;
       (exchange.context ?? this.#options.context).log.unexpected(LogError.from(thrown));
-      await this.#refuse(exchange, visibleError(thrown));
+      this.#refuse(exchange, visibleError(thrown));
     }
   }
 
@@ -337,24 +337,38 @@ export class HttpRecords {
       .some((own) => own !== undefined && hostOf(own).toLowerCase() === name);
   }
 
+  async #read(exchange: Exchange, context: ServiceContext): Promise<void> {
+    const { request, response } = exchange;
+    if (hasBody(request.headers)) await this.#refuseBody(exchange);
+
+    const read = () =>
+      serveRead({ ...context, scheduler: this.#options.scheduler }, request, response);
+    try {
+      await read();
+    } catch (thrown) {
+      // The leader has changed or was slow to answer. This node knows a leader, so it asks again.
+      if (response.headersSent || LogError.from(thrown).code !== "NOT_LEADER") throw thrown;
+      await read();
+    }
+  }
+
   async #append(
     exchange: Exchange,
     context: ServiceContext,
-    upload: Upload,
+    call: HttpCall,
     place: Place,
   ): Promise<void> {
     const { request, response } = exchange;
+    const { access, pending } = this.#options;
+    const rights = access?.rightsOf(call);
+    const credentials = (leader: string) => access?.credentialsOf(call, leader) ?? {};
+    const relay = new Relay({ context, pending, rights, credentials, signal: signalOf(response) });
+    const upload = new Upload(context, relay, request.headers, appendQueryOf(request));
+    exchange.upload = upload;
+
     if (upload.hasCondition) await refuseWholeTopic(context, request.url);
     const warning = await otherPartitions(context, request.url, "writes to");
     if (warning !== undefined) response.setHeader("balsa-warning", warning);
-
-    const leaderId = leaderIn(context.log.status());
-    if (leaderId !== undefined && leaderId !== context.log.nodeId) {
-      using relay = await this.#connectToLeader(exchange, context, leaderId);
-      if (relay !== undefined) return await this.#relay(exchange, relay);
-      // A follower refuses early, before the client sends megabytes to the wrong node.
-      throw new LogError("NOT_LEADER", `the leader is ${leaderId}`);
-    }
 
     const decode = bodyDecoder(request.headers["content-encoding"]);
     // For an append, this throws if the conditions are not met.
@@ -382,62 +396,13 @@ export class HttpRecords {
     }
   }
 
-  /** Returns undefined if the append is not to be passed on. */
-  async #connectToLeader(
-    exchange: Exchange,
-    context: ServiceContext,
-    leaderId: string,
-  ): Promise<Relay | undefined> {
-    const { isRelayable, request, upload } = exchange;
-    if (isRelayable !== true || RELAYED in request.headers) return undefined;
-
-    const { log } = context;
-    const headers = { ...request.headers, [CLUSTER_ID_KEY]: log.status().clusterId ?? "" };
-    if (log.id !== DEFAULT_LOG.id) Object.assign(headers, { [LOG_ID_KEY]: log.id });
-
-    const routes = await (exchange.routes ??= leaderRoutes(context, request));
-    let failure: LogError | undefined;
-    for (const address of routes?.[upload?.isOfShipper ? "forShippers" : "forOthers"] ?? []) {
-      let relay: Relay | undefined;
-      try {
-        const url = this.#urlAt(address, request);
-        const options = { ...this.#options, agent: this.#agent };
-        relay = new Relay(url, leaderId, headers, options);
-        await relay.connect();
-        return relay;
-      } catch (thrown) {
-        relay?.[Symbol.dispose]();
-        failure ??= LogError.from(thrown);
-      }
-    }
-
-    // Any other caller can still try a redirect.
-    if (failure !== undefined && upload?.isOfShipper) throw failure;
-    return undefined;
-  }
-
-  /** Passes the request on to the leader, and the leader's answer back. */
-  async #relay(exchange: Exchange, relay: Relay): Promise<void> {
-    const { request, response } = exchange;
-    // The leader must learn that the caller has left, or it could write the records much later.
-    response.once("close", () => relay[Symbol.dispose]());
-    if (awaitsContinue(request)) response.writeContinue();
-    const { status, retryAfter, body } = await relay.send(this.#chunksOf(exchange, "unknown"));
-    if (retryAfter !== undefined) response.setHeader("retry-after", retryAfter);
-    this.#answer(request, response, status, body);
-  }
-
-  /**
-   * Yields the body as it arrives. If the client stops sending, it answers with a timeout.
-   * @param outcome the outcome of that timeout for the records that are not counted as written
-   */
-  async *#chunksOf(exchange: Exchange, outcome: Outcome = "failed"): AsyncGenerator<Buffer> {
+  /** Yields the body as it arrives. If the client stops sending, it answers with a timeout. */
+  async *#chunksOf(exchange: Exchange): AsyncGenerator<Buffer> {
     const { request, response } = exchange;
     const { scheduler } = this.#options;
     // An error costs a tenth of a small append, so it is made only when it is needed.
-    const silent = () =>
-      new LogError("TIMEOUT", "the rest of the request did not come", { outcome });
-    const end = () => void this.#refuse(exchange, silent());
+    const silent = () => new LogError("TIMEOUT", "the rest of the request did not come");
+    const end = () => this.#refuse(exchange, silent());
     const watch = () => scheduler.after(MAX_SILENCE_MS, end);
 
     let cancel = watch();
@@ -456,17 +421,14 @@ export class HttpRecords {
 
     // After a stall of this node, the end of the connection may wait right behind the body.
     await this.#options.takeTurn();
-    if (request.socket.destroyed) throw new LogError("ABORTED", "the caller has left", { outcome });
+    if (request.socket.destroyed) throw new LogError("ABORTED", "the caller has left");
 
     // Data that arrives after the response was sent must not be appended.
     if (response.headersSent) throw silent();
   }
 
-  /**
-   * Answers with an error. An append that only the leader can serve is redirected to the leader,
-   * and so is a read of a log that this node has closed.
-   */
-  async #refuse(exchange: Exchange, error: LogError): Promise<void> {
+  /** Answers with an error. */
+  #refuse(exchange: Exchange, error: LogError): void {
     const { log, request, response, upload } = exchange;
     // The client receives the records before the corrupt one, and the cause on its next request.
     if (response.headersSent && error.code === "CORRUPT") return abortResponse(response);
@@ -491,21 +453,6 @@ export class HttpRecords {
       return this.#answer(request, response, status, { ...answer, hint: done });
     }
 
-    const isClosed =
-      code === "UNAVAILABLE" &&
-      exchange.request.method !== "POST" &&
-      exchange.context?.log.status().closed !== undefined;
-    const { context, isRelayable } = exchange;
-    const redirects = (code === "NOT_LEADER" || isClosed) && !(isRelayable && upload?.isOfShipper);
-    const routes =
-      redirects && context && (await (exchange.routes ?? leaderRoutes(context, request)));
-    if (routes && !(RELAYED in request.headers)) {
-      const location = this.#urlAt(routes.redirect, request);
-      response.setHeader("location", location);
-      const follow = `send it to ${location}; curl -L does so`;
-      return this.#answer(request, response, 307, { ...answer, hint: follow });
-    }
-
     const { status, headers } =
       error instanceof HttpError ? error : { status: STATUS_OF_CODE[code], headers: {} };
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
@@ -514,11 +461,6 @@ export class HttpRecords {
       return postponeEvents(response, answer);
     }
     this.#answer(request, response, status, answer);
-  }
-
-  /** Returns the URL of the same request at another node. */
-  #urlAt(address: string, { url }: IncomingMessage): string {
-    return `${this.#options.scheme}://${address}${url}`;
   }
 
   #answer(request: IncomingMessage, response: ServerResponse, status: number, body: object): void {

@@ -12,7 +12,6 @@ import { type ConnectionLimits, Connections } from "../../wire/ports/connections
 import type { TlsCredentials } from "../../wire/tls/tls.ts";
 import { TlsServer } from "../../wire/tls/tls-server.ts";
 import { Capacity } from "./capacity.ts";
-import { advertiseCertifiedAddress } from "./certified-address.ts";
 import { challengeOf, IDENTITY_HINT } from "./challenge.ts";
 import { closeAfter, KEEP_ALIVE_MS, PersistentConnection } from "./persistence.ts";
 import { HttpRecords, type LogHandlers } from "./records.ts";
@@ -72,7 +71,6 @@ export async function startHttp(
   const records = new HttpRecords({
     ...log,
     scheduler,
-    tls,
     scheme: tls === undefined ? "http" : "https",
     capacity,
     takeTurn: () => arrivals.settled(),
@@ -124,14 +122,12 @@ export async function startHttp(
   });
 
   log.context.http.address = port.address;
-  const stopAdvertising = tls && advertiseCertifiedAddress(log.context, port.address, tls);
   return {
     address: port.address,
     connections,
     calls: capacity,
     endRefused: () => records.endRefused(),
     async close() {
-      stopAdvertising?.();
       const ended = port.stopListening();
       await records.close();
       connections.closeAll();

@@ -3,11 +3,11 @@ import type { IncomingHttpHeaders } from "node:http";
 import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES, MAX_RECORD_HEADERS } from "../../common/limits.ts";
 import { RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
-import type { CursorOpened } from "../../runtime/replica/features/cursors/cursors-api.ts";
 import { checksumOf, OTHER_RECORDS, otherInput } from "../../input/same-input.ts";
 import { JsonObjects } from "../../input/json-objects.ts";
 import { JsonRecords } from "../../input/json-records.ts";
 import { asUtf8, TextLines } from "../../input/input-encoding.ts";
+import type { OpenNameResponse } from "../../wire/messages/log-messages.ts";
 import { tooManyHeaders } from "../../wire/records/header-limit.ts";
 import { checkKeyCondition } from "../../wire/records/key-condition.ts";
 import {
@@ -20,14 +20,11 @@ import {
 import { batchRecordOf } from "../../wire/records/record-lines.ts";
 import { LineSplitter } from "../../input/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../input/object-splitter.ts";
-import { append } from "../append.ts";
 import type { ServiceContext } from "../context.ts";
 import { HttpError, ignoredHeaders, LINES_TYPE, mediaTypeIn } from "./headers.ts";
 import { OpenBatch } from "./open-batch.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
-import type { Caller } from "../logs.ts";
-import type { PendingAppends } from "../pending-appends.ts";
-import { differsFromLastBatch } from "../repeats.ts";
+import type { Relay } from "./relay.ts";
 
 /** A request within these limits is one batch, so it is written completely or not at all. */
 const BATCH_RECORDS = 10_000;
@@ -44,12 +41,6 @@ const FORM_TYPE = "application/x-www-form-urlencoded";
 const BYTES_TYPE = "application/octet-stream";
 const JOINED_LINES = "`curl -d @FILE` removes the line ends of a file: use --data-binary @FILE";
 
-/** The state that an upload shares with appends over gRPC. */
-export interface AppendHandlers {
-  readonly context: ServiceContext;
-  readonly pending: PendingAppends;
-}
-
 /** The report of what a request has appended so far. */
 interface Written {
   readonly records: number;
@@ -65,7 +56,9 @@ interface Written {
  * batch, because the condition would not hold back other writers between two batches.
  */
 export class Upload {
-  readonly #handlers: AppendHandlers & Caller;
+  readonly #context: ServiceContext;
+  readonly #relay: Relay;
+  readonly #traceparent: string | undefined;
   /** The parser for JSON. Undefined if the lines are plain text. */
   readonly #json: JsonRecords | JsonObjects | undefined;
   /** Cuts the body into lines, or into the objects that take their place. */
@@ -87,13 +80,18 @@ export class Upload {
   /** Whether the request is known to be more than one batch. */
   #isLarge = false;
   readonly #name: string | undefined;
-  #producer: CursorOpened | undefined;
+  #producer: OpenNameResponse | undefined;
   /** Where the name's last batch begins, and the checksums of this request's records in it. */
   #lastBatch: { readonly sequence: number; readonly checksums: number[] } | undefined;
   #written: Written = { records: 0 };
 
   /** @throws LogError INVALID_ARGUMENT, with the status 415 for a bad or multipart type */
-  constructor(handlers: AppendHandlers & Caller, headers: IncomingHttpHeaders, query: AppendQuery) {
+  constructor(
+    context: ServiceContext,
+    relay: Relay,
+    headers: IncomingHttpHeaders,
+    query: AppendQuery,
+  ) {
     const { "content-type": contentType = "" } = headers;
     const media = mediaTypeIn(contentType || "text/plain");
     if (media === undefined) {
@@ -114,7 +112,9 @@ export class Upload {
     }
 
     const charset = media.params.get("charset") ?? "utf-8";
-    this.#handlers = handlers;
+    this.#context = context;
+    this.#relay = relay;
+    this.#traceparent = headers["traceparent"]?.toString();
     this.#isForm = media.essence === FORM_TYPE;
     this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
     this.#warnings = new Set(ignoredHeaders(headers));
@@ -130,7 +130,7 @@ export class Upload {
 
     this.#name = query.producer;
     this.#key = query.key;
-    this.#runAtMs = runAtIn(headers, handlers.context.clock.wallMs());
+    this.#runAtMs = runAtIn(headers, context.clock.wallMs());
     this.#condition = query.condition;
 
     const maxBytes = this.#json === undefined ? MAX_RECORD_BYTES : MAX_JSON_LINE_BYTES;
@@ -175,10 +175,9 @@ export class Upload {
   async open(): Promise<void> {
     const name = this.#name;
     if (name === undefined) return;
-    const { cursors } = this.#handlers.context.log.replica();
-    this.#producer = await cursors.open("producer", name);
+    this.#producer = await this.#relay.call("OpenName", { name, holder: 0, resumes: false });
 
-    const sequence = cursors.find("producer", name)?.latest.at(-1)?.sequence;
+    const sequence = this.#producer.lastBatchSequence;
     if (sequence !== undefined) this.#lastBatch = { sequence, checksums: [] };
   }
 
@@ -187,7 +186,7 @@ export class Upload {
     const [name, batch] = [this.#name, this.#lastBatch];
     this.#lastBatch = undefined;
     if (name === undefined || batch === undefined) return;
-    const differs = await differsFromLastBatch(this.#handlers.context, { name, ...batch });
+    const { differs } = await this.#relay.call("CheckRepeat", { name, ...batch });
     if (differs) throw this.#otherInput(OTHER_RECORDS);
   }
 
@@ -226,7 +225,7 @@ export class Upload {
     await this.#checkRepeat();
     await this.#send();
 
-    const known = this.#producer?.next ?? 0;
+    const known = this.#producer?.nextSequence ?? 0;
     if (this.#records > 0 && this.#records < known) {
       throw this.#otherInput(`that had ${known} records, and this has ${this.#records}`);
     }
@@ -268,7 +267,7 @@ export class Upload {
     const record = this.#recordIn(line, place);
     if (record === undefined) return false;
 
-    if (this.#records++ < (this.#producer?.next ?? 0)) {
+    if (this.#records++ < (this.#producer?.nextSequence ?? 0)) {
       const last = this.#lastBatch;
       if (last && this.#records > last.sequence) last.checksums.push(checksumOf(record));
       this.#written = { records: this.#records, duplicates: this.#records };
@@ -293,7 +292,14 @@ export class Upload {
 
   /** How many records the active segment still takes. Undefined without `segment.records`. */
   get #segmentRoom(): number | undefined {
-    return this.#handlers.context.log.recoveredReplica?.proposals.recordLimit()?.room;
+    const limit = this.#context.log.recoveredReplica?.proposals.recordLimit();
+    if (limit === undefined) return undefined;
+
+    // A follower may not have received this request's last batch yet.
+    const { room, segmentBaseOffset, segmentRecords } = limit;
+    const { lastOffset = -1 } = this.#written;
+    const used = Math.max(segmentRecords - room, lastOffset + 1 - segmentBaseOffset);
+    return segmentRecords - (used % segmentRecords);
   }
 
   get #isFull(): boolean {
@@ -349,7 +355,6 @@ export class Upload {
 
   /** @param records the number of the request's records up to the end of this batch */
   async #sendBatch(batch: Uint8Array, recordCount: number, records: number): Promise<void> {
-    const { context, pending, rights } = this.#handlers;
     const { expectLastKeyOffset, expectNoKey } = this.#condition ?? {};
     if ((expectLastKeyOffset ?? expectNoKey) !== undefined) {
       checkKeyCondition(splitBatch(batch), expectLastKeyOffset ?? null);
@@ -359,12 +364,13 @@ export class Upload {
       ...this.#condition,
       batch,
       recordCount,
-      producerId: this.#producer?.id ?? 0,
-      producerEpoch: this.#producer?.epoch ?? 0,
+      producerId: this.#producer?.producerId ?? 0,
+      producerEpoch: this.#producer?.producerEpoch ?? 0,
       producerSequence: this.#producer === undefined ? 0 : records - recordCount,
+      traceparent: this.#traceparent,
     };
 
-    const { offset } = await append(context, pending, request, { rights });
+    const { offset } = await this.#relay.call("Append", request);
     const { firstOffset = offset } = this.#written;
     const lastOffset = offset + recordCount - 1;
     this.#written = { ...this.#written, records, firstOffset, lastOffset };

@@ -63,13 +63,14 @@ export class NodeConnections implements CallNetwork {
     address: string,
     clusterId = this.#access.clusterId,
     logId = this.#access.logId,
+    metadata?: Readonly<Record<string, string>>,
   ): Channel {
     const shared = this.#connectionIn(this.#clients, address);
     const clientFor = (name: CallName): Client =>
       name === "JoinGroup" || name === "Work"
         ? this.#connectionIn(this.#leaseClients[name], address).client()
         : shared.client();
-    return grpcChannel(clientFor, clusterId, logId);
+    return grpcChannel(clientFor, { clusterId, logId, metadata });
   }
 
   sinceCongested(address?: string): number {
@@ -186,8 +187,7 @@ export async function callNode<Request, Response>(
 
   try {
     const client = connections.get(address);
-    const { clusterId, logId } = access ?? {};
-    return await callUnary(client, method, request, limit.signal, false, clusterId, logId);
+    return await callUnary(client, method, request, limit.signal, false, access);
   } catch (thrown) {
     throw access?.explain?.(address, LogError.from(thrown)) ?? thrown;
   } finally {

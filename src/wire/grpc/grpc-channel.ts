@@ -10,13 +10,20 @@ import { errorInTrailers, type FailedCall, fromStatus, requestErrorInTrailers } 
 /** The metadata key that restricts a call to the nodes of one cluster. */
 export const CLUSTER_ID_KEY = "balsa-cluster-id";
 
+/** The cluster and the log that calls concern, and any further metadata. */
+interface Binding {
+  readonly clusterId?: string | undefined;
+  readonly logId?: LogId | undefined;
+  readonly metadata?: Readonly<Record<string, string>> | undefined;
+}
+
 /** Returns the path and the metadata that bind a call to a cluster and a log. */
 function route(
   { path }: { readonly path: string },
-  clusterId: string | undefined,
-  logId = DEFAULT_LOG.id,
+  { clusterId, logId = DEFAULT_LOG.id, metadata: further }: Binding = {},
 ): { readonly path: string; readonly metadata: Metadata } {
   const metadata = new Metadata();
+  for (const [key, value] of Object.entries(further ?? {})) metadata.set(key, value);
   if (clusterId !== undefined) metadata.set(CLUSTER_ID_KEY, clusterId);
   const twin = logId === DEFAULT_LOG.id ? undefined : namedPath(path);
   if (twin === undefined) return { path, metadata };
@@ -34,14 +41,13 @@ export function callUnary<Request, Response>(
   request: Request,
   signal: AbortSignal,
   mayHaveEffect = false,
-  clusterId?: string,
-  logId?: LogId,
+  binding?: Binding,
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) return reject(LogError.from(signal.reason));
 
     const { requestSerialize, responseDeserialize } = method;
-    const { path, metadata } = route(method, clusterId, logId);
+    const { path, metadata } = route(method, binding);
     const call = client.makeUnaryRequest(
       path,
       requestSerialize,
@@ -72,13 +78,12 @@ export async function* callStream<Request, Response>(
   method: Method<Request, Response>,
   request: Request,
   signal: AbortSignal,
-  clusterId?: string,
-  logId?: LogId,
+  binding?: Binding,
 ): AsyncGenerator<Response, void, void> {
   if (signal.aborted) throw LogError.from(signal.reason);
 
   const { requestSerialize, responseDeserialize } = method;
-  const { path, metadata } = route(method, clusterId, logId);
+  const { path, metadata } = route(method, binding);
   const call: ClientReadableStream<Response> = client.makeServerStreamRequest(
     path,
     requestSerialize,
@@ -115,18 +120,17 @@ export async function* callStream<Request, Response>(
  */
 export function grpcChannel(
   clientFor: (name: CallName) => Client,
-  clusterId: string | undefined,
-  logId?: LogId,
+  binding: Binding | undefined,
 ): Channel {
   return {
     unary: (name, request, signal, mayHaveEffect) =>
-      callUnary(clientFor(name), methodOf(name), request, signal, mayHaveEffect, clusterId, logId),
+      callUnary(clientFor(name), methodOf(name), request, signal, mayHaveEffect, binding),
     serverStream: (name, request, signal) =>
-      callStream(clientFor(name), methodOf(name), request, signal, clusterId, logId),
+      callStream(clientFor(name), methodOf(name), request, signal, binding),
     duplex(name, listener, mayHaveEffect) {
       const method = methodOf(name);
       const { requestSerialize, responseDeserialize } = method;
-      const { path, metadata } = route(method, clusterId, logId);
+      const { path, metadata } = route(method, binding);
       return clientFor(name)
         .makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata)
         .on("data", (message) => listener.message(message))

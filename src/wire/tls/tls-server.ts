@@ -10,6 +10,8 @@ export interface Caller {
   readonly name: CertificateName | undefined;
   /** The reason to report if `name` is undefined. */
   readonly fault: string;
+  /** The serial number of a valid certificate. */
+  readonly serial?: string;
 }
 
 interface TlsServerOptions {
@@ -78,7 +80,8 @@ export class TlsServer {
     const judged = credentials.judge(socket);
     if (typeof judged === "string") return serve(socket, { name: undefined, fault: judged });
     const name = certificateName(judged.subjectAltName);
-    serve(socket, { name, fault: "its certificate has no name such as balsa:client:alice" });
+    const fault = "its certificate has no name such as balsa:client:alice";
+    serve(socket, { name, fault, serial: judged.serialNumber });
   }
 }
 

@@ -229,18 +229,6 @@ describe("POST /records", () => {
     });
   });
 
-  it("redirects from a follower to the leader", async () => {
-    await using served = await serve();
-    const [leader, follower] = served.urls;
-    const options = { method: "POST", body: "a", redirect: "manual" } as const;
-    const response = await fetch(follower, options);
-    expect(response.status).toBe(307);
-    expect(response.headers.get("location")).toBe(leader);
-    expect(((await response.json()) as Answer["body"])["hint"]).toContain(leader);
-    expect((await post(follower, "a")).body).toMatchObject({ records: 1 });
-    expect(await values(leader)).toEqual(["a"]);
-  });
-
   it("answers a client that is still sending", async () => {
     await using served = await serve();
     const head = "POST /records HTTP/1.1\r\nhost: localhost\r\ntransfer-encoding: chunked\r\n\r\n";
@@ -252,7 +240,7 @@ describe("POST /records", () => {
     socket.once("connect", send).on("drain", send);
     const answer = await new Promise((resolve) => socket.once("data", resolve));
     socket.destroy();
-    expect(String(answer)).toMatch(/^HTTP\/1.1 307 /);
+    expect(String(answer)).toMatch(/^HTTP\/1.1 413 /);
   });
 
   it("ends a request that stops in the middle, and writes nothing of it", async () => {
@@ -706,8 +694,6 @@ describe("records over HTTP", () => {
 
   it("keep their token when a follower passes them on", async () => {
     const guard = access();
-    // These nodes have no certificates, and must ask each other for their HTTP addresses.
-    guard.rules = { ...rules, anonymous: ["read"] };
     await using served = await serve({ access: guard });
     const url = `${served.urls[1]}?format=objects`;
     expect((await post(url, "{}")).status).toBe(401);
@@ -807,12 +793,12 @@ describe("records over HTTP", () => {
 
   it("take a whole URL as the target, whose host replaces the header", async () => {
     await using served = await serve();
-    const [leader, follower] = served.urls;
+    const [, follower] = served.urls;
     const ask = async (target: string) => {
       const head = `POST ${target} HTTP/1.1\r\n${CLOSED}content-length: 1\r\n\r\na`;
       return (await raw(follower, head).toArray()).join("");
     };
-    expect(await ask(`${follower}?producer=p`)).toContain(`location: ${leader}?producer=p\r\n`);
+    expect(await ask(`${follower}?producer=p`)).toMatch(/^HTTP\/1.1 200 /);
     expect(await ask("http://other.example/records")).toMatch(/^HTTP\/1.1 403 /);
   });
 
@@ -917,12 +903,12 @@ describe("records over HTTP", () => {
 });
 
 describe("The header balsa-run-at of a request", () => {
-  it("goes into each record, unless the time is wrong or beyond the retention", async () => {
+  it("goes into each record, unless the time is wrong", async () => {
     await using served = await serve();
     const [url] = served.urls;
     const at = (time: number | string) => ({ "balsa-run-at": String(time) });
     const soon = at(Date.now() + 3_600_000);
-    for (const wrong of ["10m", Math.floor(Date.now() / 1000), Date.now() + 2 * 86_400_000]) {
+    for (const wrong of ["10m", Math.floor(Date.now() / 1000)]) {
       expect((await post(url, "refused\n", at(wrong))).status).toBe(400);
     }
     await post(url, "text\n", soon);

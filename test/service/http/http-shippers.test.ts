@@ -1,12 +1,8 @@
-import { readFileSync } from "node:fs";
-import { request } from "node:https";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { MAX_RECORD_HEADERS } from "../../../src/common/limits.ts";
 import { startHttp } from "../../../src/service/http/server.ts";
 import { frameRecords } from "../../../src/wire/records/frame-records.ts";
-import type { TlsCredentials } from "../../../src/wire/tls/tls.ts";
-import { TestAuthority } from "../../support/certificates.ts";
 import { startFakeCluster } from "../../support/fake-cluster.ts";
 import { until } from "../../support/until.ts";
 
@@ -15,18 +11,14 @@ const LINES = `${OBJECTS.join("\n")}\n`;
 const ARRAY = `[${OBJECTS.join(",\n ")}]`;
 
 /** Starts two nodes with HTTP ports. The first node leads. */
-async function serve(tls: readonly TlsCredentials[] = []) {
+async function serve() {
   const cluster = await startFakeCluster(2);
-  const ports = await Promise.all(
-    cluster.services.map(({ log }, at) => startHttp(log, "127.0.0.1:0", { tls: tls[at] })),
-  );
-  const scheme = tls.length === 0 ? "http" : "https";
-  const [leader = "", follower = ""] = ports.map(({ address }) => `${scheme}://${address}/records`);
+  const ports = await Promise.all(cluster.services.map(({ log }) => startHttp(log, "127.0.0.1:0")));
+  const [leader = "", follower = ""] = ports.map(({ address }) => `http://${address}/records`);
   const n1 = cluster.node("n1");
   const text = (bytes?: Uint8Array | null) => (bytes ? Buffer.from(bytes).toString() : undefined);
   return {
     cluster,
-    ports,
     leader,
     follower,
     n1,
@@ -115,38 +107,10 @@ describe("The objects of a shipper", () => {
     served.n1.autoCommit = false;
     const answer = post(`${served.follower}?format=objects`, LINES);
     await until(() => served.n1.nextOffset === 2);
-    if (fault === "is lost") await served.ports[0]?.close();
+    if (fault === "is lost") served.cluster.services[0].port.connections.closeAll();
     else served.n1.follow("n2", 2);
     expect(await answer).toMatchObject({ status: 520, outcome: "unknown" });
     served.n1.commitAll();
-  });
-
-  it("get 503 if the leader is down, or two nodes name each other", async () => {
-    await using served = await serve();
-    const url = `${served.follower}?format=objects`;
-    served.n1.follow("n2", 2);
-    expect(await post(url, LINES)).toMatchObject({ status: 503, code: "NOT_LEADER" });
-    await served.ports[0]?.close();
-    expect(await post(url, LINES)).toMatchObject({ status: 503, outcome: "failed" });
-  });
-
-  it("are passed on with TLS, unless a certificate identifies the shipper", async () => {
-    using authority = await TestAuthority.create();
-    const nodes = [await authority.load("balsa:node:n1"), await authority.load("balsa:node:n2")];
-    await using served = await serve(nodes);
-    const alice = await authority.files("balsa:client:alice");
-    const statusWith = (identity: object) =>
-      new Promise((resolve, reject) => {
-        const options = { method: "POST", ca: readFileSync(authority.ca), ...identity };
-        request(`${served.follower}?format=objects`, options, (response) =>
-          resolve(response.resume().statusCode),
-        )
-          .once("error", reject)
-          .end(LINES);
-      });
-    expect(await statusWith({})).toBe(200);
-    const [cert, key] = [alice.cert, alice.key].map((path) => readFileSync(path ?? ""));
-    expect(await statusWith({ cert, key })).toBe(307);
   });
 });
 

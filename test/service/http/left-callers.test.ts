@@ -43,13 +43,14 @@ describe.each(CALLERS)("When %s gives up", (_, headers) => {
   });
 
   it("a follower ends the request that it has passed on", async () => {
-    const { follower, leader, node, send, stored } = await serve();
+    const { follower, leaderCalls, node, send, stored } = await serve();
     node.autoCommit = false;
     const caller = send(requestWith(headers, "POST /records?format=objects", "{}"), follower);
     await until(() => stored().length === 1);
+    expect(leaderCalls.count).toBeGreaterThan(0);
 
     caller.socket.end();
-    await until(() => leader.connections.count === 0);
+    await until(() => leaderCalls.count === 0);
 
     expect(caller.statuses).toEqual([]);
   });

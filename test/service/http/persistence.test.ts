@@ -232,19 +232,6 @@ describe("The HTTP port", () => {
     await holders[0].answered(2);
     expect((await post(large)).statusCode).toBe(200);
   });
-
-  it("passes a shipper's appends on to the leader over one connection", async () => {
-    const { follower, leader, post, stored } = await serve();
-    const sockets = new Set<Socket>();
-    const admit = leader.connections.admit.bind(leader.connections);
-    leader.connections.admit = (socket, served) => admit(sockets.add(socket) && socket, served);
-
-    for (let i = 0; i < 20; i++) await post("{}", {}, `${follower.address}/records?format=objects`);
-
-    expect(stored()).toHaveLength(20);
-    // A pause of the machine may end the reuse now and then.
-    expect(sockets.size).toBeLessThan(10);
-  });
 });
 
 describe("An HTTP port that stops", () => {

@@ -48,7 +48,8 @@ export async function serve(connections = 3200) {
       .flatMap(frameRecords)
       .map(({ value }) => Buffer.from(value).toString());
   const send = (text: string, to = leader) => new RawCaller(portOf(to.address), text);
-  return { leader, follower, node: cluster.node("n1"), post, scheduler, send, stored };
+  const [node, leaderCalls] = [cluster.node("n1"), cluster.services[0].log.context.calls];
+  return { leader, follower, leaderCalls, node, post, scheduler, send, stored };
 }
 
 export class RawCaller {

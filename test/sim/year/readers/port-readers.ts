@@ -58,7 +58,6 @@ async function request({ process, service }: SimHost, log: string, query: URLSea
     ...service,
     access: undefined,
     scheduler: process.scheduler,
-    tls: undefined,
     scheme: "http",
     capacity: new Capacity(5),
     takeTurn: () => Promise.resolve(),

@@ -140,8 +140,12 @@ function registeredTracer(): Tracer | undefined {
   return provider.getTracer("balsa");
 }
 
-/** Matches a sampled `traceparent`: version, ids, and flags whose lowest bit is set. */
-const SAMPLED = /^[0-9a-f]{2}-(?<traceId>[0-9a-f]{32})-(?<spanId>[0-9a-f]{16})-[0-9a-f][13579bdf]$/;
+/**
+ * Matches a sampled `traceparent`: version, ids, and flags whose lowest bit is set. The version
+ * `ff` is invalid, and only versions after `00` may have further fields (W3C Trace Context, 3.2.4).
+ */
+const SAMPLED =
+  /^(?!ff|00.{54})[0-9a-f]{2}-(?<traceId>[0-9a-f]{32})-(?<spanId>[0-9a-f]{16})-[0-9a-f][13579bdf](?:-|$)/s;
 
 /** Parses a sampled `traceparent`. Any other text gives undefined, and does not fail the append. */
 function parentContext(traceparent: string): Context | undefined {

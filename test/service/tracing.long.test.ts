@@ -169,6 +169,16 @@ describe("an append", () => {
     }
   });
 
+  it("continues a trace context of a later version, whose further fields are unknown", () => {
+    const exporter = registerSdk();
+    const traceId = "0af7651916cd43dd8448eb211c80319c";
+
+    continueAppend("balsa.append", `cc-${traceId}-b7ad6b7169203331-03-more`, "n1")?.end();
+
+    const [span] = exporter.getFinishedSpans();
+    expect(span?.parentSpanContext).toMatchObject({ traceId, spanId: "b7ad6b7169203331" });
+  });
+
   it("is not traced when its trace context is invalid or not sampled", () => {
     const exporter = registerSdk();
     const trace = "0af7651916cd43dd8448eb211c80319c";
@@ -178,6 +188,9 @@ describe("an append", () => {
       `00-${trace}-b7ad6b7169203331-00`,
       `00-${trace}-0000000000000000-01`,
       `00-${trace}-b7ad6b71692033-01`,
+      `00-${trace}-b7ad6b7169203331-01-more`,
+      `01-${trace}-b7ad6b7169203331-01more`,
+      `ff-${trace}-b7ad6b7169203331-01`,
     ]) {
       expect(continueAppend("balsa.append", text, "n1")).toBeUndefined();
     }

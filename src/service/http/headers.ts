@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { MIMEType } from "node:util";
-import { type ErrorCode, LogError } from "../../common/errors.ts";
+import { type ErrorCode, invalid, LogError } from "../../common/errors.ts";
 import { CONDITIONS_HINT } from "./query.ts";
 
 /* What the method and the headers of a request for records ask for, as RFC 9110 defines them. */
@@ -53,6 +53,20 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
   if (headers["if-none-match"] !== "*") return true;
   if (method !== "POST") return false;
   throw failed("If-None-Match: * does not hold, because the log exists");
+}
+
+/**
+ * Refuses to continue a read at a byte. The bytes of an answer move with each trim and compaction,
+ * and wget would join them to those of an earlier answer, even if it gets the whole answer with 200.
+ * It also takes 416 for a success. A caller who sends `If-Range` is ready to begin again.
+ * @throws LogError INVALID_ARGUMENT
+ */
+export function refuseRange({ range = "", "if-range": ifRange }: IncomingHttpHeaders): void {
+  if (ifRange !== undefined || !/^bytes=\s*0*[1-9]/i.test(range)) return;
+  throw invalid(
+    "a read cannot continue at a byte, because the log may have changed",
+    "delete the incomplete file and read again, or continue after its last record with ?from=OFFSET",
+  );
 }
 
 /** Returns a warning for each checksum in the headers of an append, because none is checked. */

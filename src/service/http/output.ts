@@ -154,6 +154,7 @@ function writeHead(response: ServerResponse, type: string): void {
   response.writeHead(200, {
     ...SAFE_HEADERS,
     "content-type": `${type}; charset=utf-8`,
+    "accept-ranges": "none",
     // Without this header, nginx holds records back until its buffer is full.
     "x-accel-buffering": "no",
   });

@@ -41,6 +41,7 @@ import {
   HttpError,
   kindOf,
   meetsConditions,
+  refuseRange,
 } from "./headers.ts";
 import { abortResponse, HEARTBEAT_MS, postponeEvents, SAFE_HEADERS } from "./output.ts";
 import { closeAfter, type PersistentConnection } from "./persistence.ts";
@@ -107,7 +108,8 @@ const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   TIMEOUT: 408,
   EXPECTATION_FAILED: 412,
   OFFSET_TRIMMED: 410,
-  OFFSET_BEYOND_END: 416,
+  // wget takes 416 to mean that it has the whole file already.
+  OFFSET_BEYOND_END: 400,
   PRODUCER_FENCED: 409,
   SEQUENCE_CONFLICT: 409,
   RECORD_TOO_LARGE: 413,
@@ -339,6 +341,7 @@ export class HttpRecords {
 
   async #read(exchange: Exchange, context: ServiceContext): Promise<void> {
     const { request, response } = exchange;
+    refuseRange(request.headers);
     if (hasBody(request.headers)) await this.#refuseBody(exchange);
 
     const read = () =>

@@ -486,6 +486,20 @@ describe("GET /records", () => {
     expect((await stream.text()).match(/"value":"\w+"/g)).toEqual(['"value":"a"']);
   });
 
+  it.each([
+    [{ range: "bytes=7-" }, 400],
+    [{ range: "bytes=0-" }, 200],
+    [{ range: "bytes=7-", "if-range": '"a"' }, 200],
+  ])("never lets a caller join two answers: %j gets %i", async (headers, status) => {
+    await using served = await serve();
+    await post(served.urls[0], "a\nb");
+
+    const response = await fetch(served.urls[0], { headers });
+
+    expect(response.status).toBe(status);
+    expect(await response.text()).toContain(status === 200 ? '{"offset":0,' : "?from=OFFSET");
+  });
+
   it("refuses what it does not understand, and positions that the log does not have", async () => {
     await using served = await serve();
     const [url] = served.urls;
@@ -494,7 +508,7 @@ describe("GET /records", () => {
 
     for (const [query, status, code] of [
       ["from=0", 410, "OFFSET_TRIMMED"],
-      ["from=3", 416, "OFFSET_BEYOND_END"],
+      ["from=3", 400, "OFFSET_BEYOND_END"],
       ["from=yesterday", 400, "INVALID_ARGUMENT"],
       ["to=-1", 400, "INVALID_ARGUMENT"],
       ["limit=0", 400, "INVALID_ARGUMENT"],

@@ -37,6 +37,7 @@
  * - 14: `control: consumerLogs` lists the logs with queues, without `retention.keep.unprocessed`.
  * - 15: `control: open` with `filter`: the keys that a group reads.
  * - 15: `control: snapshot` with `keepsTombstonesFrom`, and groups with `tombstonesGoneTo`.
+ * - 15: `control: open` of the kind `request`: a name for one request.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -64,4 +65,5 @@ export const SINCE_VERSION = {
   lz4: 14,
   groupFilters: 15,
   keptTombstones: 15,
+  requestNames: 15,
 } as const;

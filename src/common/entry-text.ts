@@ -8,6 +8,7 @@ const decoder = new TextDecoder();
 const OPENINGS = new Map<unknown, string>([
   ["kafkaProducer", "open, Kafka producer"],
   ["kafkaGroup", "open, Kafka group"],
+  ["request", "open, request"],
 ]);
 
 /**

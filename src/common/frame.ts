@@ -54,6 +54,12 @@ export interface ProducerStamp {
 export const FIRST_NAMED_ID = 0x1f_ffff * TWO_32;
 /** The results of a queue have this producer id plus the id of the queue. */
 export const QUEUE_ID_BASE = FIRST_NAMED_ID + 0xf000_0000;
+/** The ids from here up to those of queues belong to the names that stand for one request. */
+export const REQUEST_ID_BASE = QUEUE_ID_BASE - 0x100_0000;
+
+export function isRequestId(id: number): boolean {
+  return id >= REQUEST_ID_BASE && id < QUEUE_ID_BASE;
+}
 
 export interface FrameHeader {
   readonly type: EntryType;

@@ -167,6 +167,10 @@ export class AccessControl implements PortGuard {
     return this.#identify(call).rights;
   }
 
+  identityOf(call: AnyCall): string {
+    return this.#identify(call).identity;
+  }
+
   /**
    * Returns the metadata with which the leader identifies this caller. The leader then looks up
    * the rights in its own rules.

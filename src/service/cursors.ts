@@ -41,12 +41,14 @@ import { firstLine } from "./work-options.ts";
 /** Handles `OpenName`: gives the caller the producer name and the sequence to continue with. */
 export async function openName(
   { log }: ServiceContext,
-  { holder, name, resumes }: OpenNameRequest,
+  { forRequest = false, holder, name, resumes }: OpenNameRequest,
 ): Promise<OpenNameResponse> {
   const { cursors } = log.replica();
-  const opened = await cursors.open("producer", name, { holder, resumes });
+  const opened = await (forRequest
+    ? cursors.openRequest(name, holder)
+    : cursors.open("producer", name, { holder, resumes }));
   const { id, epoch, next, term, barrier } = opened;
-  const batch = cursors.find("producer", name)?.latest.at(-1);
+  const batch = forRequest ? undefined : cursors.find("producer", name)?.latest.at(-1);
   const last = { lastBatchOffset: batch?.offset, lastBatchSequence: batch?.sequence };
   return { producerId: id, producerEpoch: epoch, nextSequence: next, term, barrier, ...last };
 }

@@ -71,7 +71,7 @@ export function retentionWarning(
  */
 export function checkProducerId({ log, node }: ServiceContext, id: number, caller: Caller): void {
   const cursor = id < FIRST_NAMED_ID ? undefined : log.replica().cursors.stamped(id);
-  if (cursor === undefined || cursor.kind === "producer") return;
+  if (cursor === undefined || cursor.kind === "producer" || cursor.kind === "request") return;
   if (cursor.kind !== "group") {
     throw new LogError("PERMISSION_DENIED", `the producer id ${id} belongs to a Kafka client`, {
       hint: `use the id that OpenName returns, or a random one below ${FIRST_NAMED_ID}`,

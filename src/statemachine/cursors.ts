@@ -28,7 +28,7 @@ export const REMEMBERED_APPENDS = 5;
 /** The greatest length of a name, in bytes of UTF-8. */
 export const MAX_NAME_BYTES = 200;
 
-const NAME_KINDS = ["producer", "group", "kafkaProducer", "kafkaGroup"] as const;
+const NAME_KINDS = ["producer", "group", "kafkaProducer", "kafkaGroup", "request"] as const;
 export type CursorKind = (typeof NAME_KINDS)[number];
 
 /**
@@ -178,6 +178,12 @@ export function hasExpired({ usedMs }: Cursor, timestamp: number): boolean {
   return usedMs + NAME_EXPIRATION_MS < timestamp;
 }
 
+/** Puts requests last, in the order of their use. Their ids are used in a circle. */
+function byAgeOfRequest(one: Cursor, other: Cursor): number {
+  const timeOf = ({ kind, usedMs }: Cursor): number => (kind === "request" ? usedMs : -1);
+  return timeOf(one) - timeOf(other);
+}
+
 /**
  * The cursors of a log, which are its named producers and consumer groups. The table depends only
  * on the entries of the log, so it survives changes of leader, restarts, snapshots and compaction.
@@ -185,6 +191,7 @@ export function hasExpired({ usedMs }: Cursor, timestamp: number): boolean {
 export class CursorTable {
   readonly kafkaUsage = new KafkaUsage();
   readonly #cursors = new Map<number, Cursor>();
+  readonly #requests = new Set<number>();
   readonly #idsOfHash = new Map<string, Set<number>>();
   readonly #generations = new Map<string, StoredGeneration>();
   /**
@@ -199,7 +206,7 @@ export class CursorTable {
     lastEpoch = 0,
     generations: Iterable<StoredGeneration> = [],
   ) {
-    for (const cursor of cursors) this.#put(cursor);
+    for (const cursor of cursors.toSorted(byAgeOfRequest)) this.#put(cursor);
     for (const generation of generations) this.#setGeneration(generation.hash, generation);
     this.#lastEpoch = lastEpoch;
   }
@@ -233,6 +240,11 @@ export class CursorTable {
 
   get(id: number): Cursor | undefined {
     return this.#cursors.get(id);
+  }
+
+  /** The ids of the names that stand for one request, oldest first. */
+  get requests(): ReadonlySet<number> {
+    return this.#requests;
   }
 
   /** Returns the time at which a group last moved, or a later time at which it was used. */
@@ -309,6 +321,7 @@ export class CursorTable {
     const before = this.#cursors.get(id);
     if (before?.kind === "kafkaGroup") this.kafkaUsage.count(before, -1);
     if (kind === "kafkaGroup") this.kafkaUsage.count(cursor, 1);
+    if (kind === "request") this.#requests.add(id);
     if (isGroup(cursor) && before?.next === cursor.next) {
       this.#movedMs.set(id, this.movedMs(before));
     } else this.#movedMs.delete(id);
@@ -321,6 +334,7 @@ export class CursorTable {
     if (cursor === undefined) return;
     if (cursor.kind === "kafkaGroup") this.kafkaUsage.count(cursor, -1);
     this.#cursors.delete(id);
+    this.#requests.delete(id);
     this.#movedMs.delete(id);
     const ids = this.#idsOfHash.get(cursor.hash);
     ids?.delete(id);
@@ -364,13 +378,13 @@ export class CursorTable {
 
   /**
    * Called when the log's clock has jumped, which starts a time period. A time of use that now lies
-   * in the future is reset to `timestamp`. So are those of all Kafka cursors, which would otherwise
-   * expire early after a jump forward.
+   * in the future is reset to `timestamp`. So are those of all Kafka cursors and requests, which
+   * would otherwise expire early after a jump forward.
    */
   #startPeriod(timestamp: number): void {
     this.#movedMs.clear();
     for (const name of this.#cursors.values()) {
-      if (name.usedMs > timestamp || name.kind.startsWith("kafka")) {
+      if (name.usedMs > timestamp || name.kind.startsWith("kafka") || name.kind === "request") {
         this.#cursors.set(name.id, { ...name, usedMs: timestamp });
       }
     }

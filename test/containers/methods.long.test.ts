@@ -184,7 +184,7 @@ describe.runIf(await engineAnswers())("a cluster with every option of Testcontai
     }
   });
 
-  it("takes an append by HTTP at each node, under the name that other containers dial", async () => {
+  it("takes an append by HTTP at each node, under its name in the network", async () => {
     for (const node of cluster.nodes) {
       await eventually("an append", async () => (await statusOfAppend(node)) === 200);
     }

@@ -28,6 +28,10 @@ export class FakeCursors implements CursorsApi {
     return { id, epoch, next, term: Term(1), barrier: Offset(0) };
   }
 
+  openRequest(name: string): Promise<CursorOpened> {
+    return this.open("request", name);
+  }
+
   async move(id: number, _epoch: number, next: Offset): Promise<void> {
     for (const [key, name] of this.#cursors) {
       if (name.id === id) this.#cursors.set(key, { ...name, next });

@@ -5,6 +5,8 @@ import type { RequestKind } from "./headers.ts";
 const MAX_READS = 256;
 /** The bytes of their bodies that all appends may hold before a large one is refused. */
 export const MAX_UPLOAD_BYTES = 32 << 20;
+/** The limit on a body that is held whole. Two of them fit at once. */
+export const MAX_WHOLE_BODY_BYTES = 16 << 20;
 /** An append holds about one batch at a time, however long its body is. */
 const MAX_HELD_BY_ONE = 1 << 20;
 /** The number of connections limits what such appends hold, so they are never refused for it. */
@@ -17,6 +19,11 @@ export interface Place {
    * @throws LogError BACKPRESSURE if `mayRefuse` is true, and the other appends hold too much.
    */
   grow(bytes: number, mayRefuse: boolean): void;
+  /**
+   * Notes that the request holds this many bytes at once.
+   * @throws LogError BACKPRESSURE if the other appends hold too much.
+   */
+  hold(bytes: number): void;
   release(): void;
 }
 
@@ -47,16 +54,19 @@ export class Capacity {
     let held = 0;
     let isReleased = false;
 
+    const hold = (bytes: number, mayRefuse = true): void => {
+      const added = bytes - held;
+      if (added <= 0 || isReleased) return;
+      if (mayRefuse && bytes > SMALL_BYTES && this.#heldBytes + added > MAX_UPLOAD_BYTES) {
+        throw this.#refusal(`holds ${MAX_UPLOAD_BYTES >> 20} MiB of appends already`);
+      }
+      held += added;
+      this.#heldBytes += added;
+    };
+
     return {
-      grow: (bytes, mayRefuse) => {
-        const added = Math.min(bytes, MAX_HELD_BY_ONE) - held;
-        if (added <= 0 || isReleased) return;
-        if (mayRefuse && bytes > SMALL_BYTES && this.#heldBytes + added > MAX_UPLOAD_BYTES) {
-          throw this.#refusal(`holds ${MAX_UPLOAD_BYTES >> 20} MiB of appends already`);
-        }
-        held += added;
-        this.#heldBytes += added;
-      },
+      grow: (bytes, mayRefuse) => hold(Math.min(bytes, MAX_HELD_BY_ONE), mayRefuse),
+      hold,
       release: () => {
         isReleased = true;
         this.#open[kind]--;

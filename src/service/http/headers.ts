@@ -45,7 +45,7 @@ export function checkMethod({ method = "" }: IncomingMessage): void {
 export function meetsConditions({ headers, method }: IncomingMessage): boolean {
   const failed = (message: string) =>
     new LogError("EXPECTATION_FAILED", message, {
-      hint: `?producer=NAME writes each line once; ${CONDITIONS_HINT}`,
+      hint: `Idempotency-Key writes a request once; ${CONDITIONS_HINT}`,
     });
   if ((headers["if-match"] ?? "*") !== "*") {
     throw failed("If-Match cannot hold, because records have no entity tags");
@@ -57,7 +57,7 @@ export function meetsConditions({ headers, method }: IncomingMessage): boolean {
 
 /**
  * Refuses to continue a read at a byte. The bytes of an answer move with each trim and compaction,
- * and wget would join them to those of an earlier answer, even if it gets the whole answer with 200.
+ * and wget would join them to those of an earlier answer, even if it gets all of them with 200.
  * It also takes 416 for a success. A caller who sends `If-Range` is ready to begin again.
  * @throws LogError INVALID_ARGUMENT
  */
@@ -65,15 +65,8 @@ export function refuseRange({ range = "", "if-range": ifRange }: IncomingHttpHea
   if (ifRange !== undefined || !/^bytes=\s*0*[1-9]/i.test(range)) return;
   throw invalid(
     "a read cannot continue at a byte, because the log may have changed",
-    "delete the incomplete file and read again, or continue after its last record with ?from=OFFSET",
+    "delete the incomplete file and read again, or go on after its last record with ?from=OFFSET",
   );
-}
-
-/** Returns a warning for each checksum in the headers of an append, because none is checked. */
-export function ignoredHeaders(headers: IncomingHttpHeaders): readonly string[] {
-  return ["Content-MD5", "Content-Digest"]
-    .filter((name) => headers[name.toLowerCase()] !== undefined)
-    .map((name) => `ignored the header ${name}: the body was not checked`);
 }
 
 export function hasBody(headers: IncomingHttpHeaders): boolean {

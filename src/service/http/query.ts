@@ -140,26 +140,32 @@ export function appendQueryOf(request: IncomingMessage): AppendQuery {
 
   const producer = query.get("producer") ?? undefined;
   const objects = objectsIn(query);
-  // The sender of a webhook may add Idempotency-Key by itself, and drops what is refused.
-  checkSafetyHeaders(request.headers, producer !== undefined || objects !== undefined);
+  checkUnsupportedHeaders(request.headers);
   return { producer, key: keyIn(query), condition: conditionIn(query), objects };
 }
 
-/** @throws LogError INVALID_ARGUMENT if a header asks for a safer append than it would get */
-function checkSafetyHeaders(headers: IncomingHttpHeaders, allowsKey: boolean): void {
-  const refuse = (name: string, hint: string): void => {
-    if (name.toLowerCase() in headers) throw invalid(`the header ${name} is not supported`, hint);
-  };
+const AS_IT_IS = "send the body as it is, or with Content-Encoding: gzip";
+const WHOLE_UPLOAD = "to continue an upload, send all of it again with ?producer=NAME";
 
-  if (!allowsKey) {
-    refuse(
-      "Idempotency-Key",
-      "?producer=NAME, with a new name for each request, writes it once; " +
-        "?format=objects takes a webhook, and stores a repeated one again",
-    );
+/** The headers that would change what an append means, each with its harmless values. */
+const UNSUPPORTED_HEADERS: readonly { name: string; harmless?: RegExp; hint: string }[] = [
+  { name: "Content-Range", hint: WHOLE_UPLOAD },
+  { name: "Upload-Offset", hint: WHOLE_UPLOAD },
+  { name: "Upload-Complete", harmless: /^\?1$/, hint: WHOLE_UPLOAD },
+  { name: "If-Unmodified-Since", hint: CONDITIONS_HINT },
+  { name: "If", hint: CONDITIONS_HINT },
+  { name: "Transfer-Encoding", harmless: /^chunked$/i, hint: AS_IT_IS },
+  { name: "Content-Transfer-Encoding", harmless: /^(binary|[78]bit|utf-?8)$/i, hint: AS_IT_IS },
+  { name: "X-HTTP-Method-Override", harmless: /^post$/i, hint: "GET reads, POST appends" },
+];
+
+/** @throws LogError INVALID_ARGUMENT */
+function checkUnsupportedHeaders(headers: IncomingHttpHeaders): void {
+  for (const { harmless, hint, name } of UNSUPPORTED_HEADERS) {
+    const value = headers[name.toLowerCase()]?.toString();
+    if (value === undefined || harmless?.test(value) === true) continue;
+    throw invalid(`the header ${name} is not supported with ${JSON.stringify(value)}`, hint);
   }
-  refuse("Content-Range", "to continue an upload, send all of it again with ?producer=NAME");
-  refuse("If-Unmodified-Since", CONDITIONS_HINT);
 }
 
 function objectsIn(query: URLSearchParams): AppendQuery["objects"] {

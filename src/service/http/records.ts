@@ -33,6 +33,7 @@ import type { ServiceContext } from "../context.ts";
 import { bodyDecoder } from "./body.ts";
 import type { Capacity, Place } from "./capacity.ts";
 import { challengeOf, IDENTITY_HINT } from "./challenge.ts";
+import { announcesDigest, checkDigests, withoutDigest } from "./digests.ts";
 import {
   ALLOW,
   awaitsContinue,
@@ -50,6 +51,7 @@ import { serveRead } from "./read.ts";
 import { Relay } from "./relay.ts";
 import { Upload } from "./upload.ts";
 import { otherPartitions, refuseWholeTopic } from "./url.ts";
+import { WholeBody } from "./whole-body.ts";
 import { idOfLog } from "../logs.ts";
 import type { PendingAppends } from "../pending-appends.ts";
 import type { ServedLogs } from "../served-logs.ts";
@@ -376,14 +378,26 @@ export class HttpRecords {
     const decode = bodyDecoder(request.headers["content-encoding"]);
     // For an append, this throws if the conditions are not met.
     meetsConditions(request);
-    place.grow(Number(request.headers["content-length"] ?? 0), true);
+    const announcedBytes = Number(request.headers["content-length"] ?? 0);
+    const nextTurn = () => this.#nextTurn(exchange);
+    const mustWait = announcesDigest(request) || upload.hasRequestKey;
+    const whole = mustWait ? new WholeBody(place, announcedBytes, nextTurn) : undefined;
+    place.grow(announcedBytes, true);
     await upload.open();
-
     if (awaitsContinue(request)) response.writeContinue();
+
     // A refusal after the first batch would leave the request half written. So a request with a
     // full batch reserves all that it may need later.
     const grow = (bytes: number) => place.grow(bytes, upload.isUnwritten);
-    await upload.append(decode(this.#chunksOf(exchange), grow), () => grow(Infinity));
+    const sent = () => whole?.chunks() ?? withoutDigest(request, this.#chunksOf(exchange));
+    const decoded = () => decode(sent(), grow);
+    if (whole !== undefined) {
+      await whole.receive(this.#chunksOf(exchange));
+      await checkDigests(request, sent, decoded);
+      await upload.openRequestKey(access?.identityOf(call) ?? "", decoded());
+    }
+
+    await upload.append(decoded(), () => grow(Infinity));
     this.#answer(request, response, 200, upload.written);
   }
 
@@ -404,8 +418,8 @@ export class HttpRecords {
     const { request, response } = exchange;
     const { scheduler } = this.#options;
     // An error costs a tenth of a small append, so it is made only when it is needed.
-    const silent = () => new LogError("TIMEOUT", "the rest of the request did not come");
-    const end = () => this.#refuse(exchange, silent());
+    const end = () =>
+      this.#refuse(exchange, new LogError("TIMEOUT", "the rest of the request did not come"));
     const watch = () => scheduler.after(MAX_SILENCE_MS, end);
 
     let cancel = watch();
@@ -423,11 +437,16 @@ export class HttpRecords {
     }
 
     // After a stall of this node, the end of the connection may wait right behind the body.
-    await this.#options.takeTurn();
-    if (request.socket.destroyed) throw new LogError("ABORTED", "the caller has left");
+    await this.#nextTurn(exchange);
+  }
 
-    // Data that arrives after the response was sent must not be appended.
-    if (response.headersSent) throw silent();
+  /**
+   * Lets other requests be served.
+   * @throws LogError if nothing more may be appended, because the request is answered or has ended
+   */
+  async #nextTurn({ request, response }: Exchange): Promise<void> {
+    await this.#options.takeTurn();
+    if (request.socket.destroyed || response.headersSent) throw CALLER_LEFT;
   }
 
   /** Answers with an error. */

@@ -1,8 +1,8 @@
-import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { copyError, invalid, LogError, type Outcome } from "../../common/errors.ts";
 import { MAX_RECORD_BYTES, MAX_RECORD_HEADERS } from "../../common/limits.ts";
 import { RUN_AT_HEADER, runAtOf } from "../../common/run-at.ts";
+import type { Decoder } from "../../common/text-decoder.ts";
 import { checksumOf, OTHER_RECORDS, otherInput } from "../../input/same-input.ts";
 import { JsonObjects } from "../../input/json-objects.ts";
 import { JsonRecords } from "../../input/json-records.ts";
@@ -21,7 +21,16 @@ import { batchRecordOf } from "../../wire/records/record-lines.ts";
 import { LineSplitter } from "../../input/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../input/object-splitter.ts";
 import type { ServiceContext } from "../context.ts";
-import { HttpError, ignoredHeaders, LINES_TYPE, mediaTypeIn } from "./headers.ts";
+import { decoderOfCharset, fromCharset } from "./charset.ts";
+import { HttpError, LINES_TYPE, mediaTypeIn } from "./headers.ts";
+import {
+  idempotencyKeyIn,
+  lossOfKey,
+  needsUpgrade,
+  openingOfRequest,
+  refusalOfKey,
+  takesIdempotencyKeys,
+} from "./idempotency.ts";
 import { OpenBatch } from "./open-batch.ts";
 import { type AppendQuery, type Condition, OBJECTS_PARAMETER } from "./query.ts";
 import type { Relay } from "./relay.ts";
@@ -66,13 +75,13 @@ export class Upload {
   readonly #isForm: boolean;
   readonly #key: Buffer | undefined;
   readonly #condition: Condition | undefined;
-  /** The character set that the request names, unless it is UTF-8. */
-  readonly #otherCharset: string | undefined;
+  /** Converts lines of text, if the request names another character set than UTF-8. */
+  readonly #charset: Decoder | undefined;
   /**
    * The earliest time at which queues may run the records as jobs, if a request header gives one.
    */
   readonly #runAtMs: number | undefined;
-  readonly #warnings: Set<string>;
+  readonly #warnings = new Set<string>();
   #lines = 0;
   /** The number of records so far. Blank lines in JSON input are not counted. */
   #records = 0;
@@ -80,6 +89,10 @@ export class Upload {
   /** Whether the request is known to be more than one batch. */
   #isLarge = false;
   readonly #name: string | undefined;
+  /** The `Idempotency-Key`, unless a producer name does its work. */
+  readonly #requestKey: string | undefined;
+  /** Whatever decides, besides the body, which records the request gives. */
+  readonly #meaning: string;
   #producer: OpenNameResponse | undefined;
   /** Where the name's last batch begins, and the checksums of this request's records in it. */
   #lastBatch: { readonly sequence: number; readonly checksums: number[] } | undefined;
@@ -111,13 +124,10 @@ export class Upload {
       });
     }
 
-    const charset = media.params.get("charset") ?? "utf-8";
     this.#context = context;
     this.#relay = relay;
     this.#traceparent = headers["traceparent"]?.toString();
     this.#isForm = media.essence === FORM_TYPE;
-    this.#otherCharset = /^utf-?8$/.test(charset) ? undefined : charset;
-    this.#warnings = new Set(ignoredHeaders(headers));
 
     if (query.objects !== undefined) this.#json = new JsonObjects(query.objects.keyField);
     else if (/json/i.test(contentType)) this.#json = new JsonRecords(OBJECTS_PARAMETER);
@@ -129,6 +139,7 @@ export class Upload {
     }
 
     this.#name = query.producer;
+    this.#requestKey = this.#name === undefined ? this.#requestKeyIn(headers) : undefined;
     this.#key = query.key;
     this.#runAtMs = runAtIn(headers, context.clock.wallMs());
     this.#condition = query.condition;
@@ -145,6 +156,26 @@ export class Upload {
     if (query.objects) this.#splitter = new ObjectSplitter();
     else if (this.#json !== undefined || media.essence === BYTES_TYPE) this.#splitter = lines;
     else this.#splitter = new TextLines(lines, `Content-Type: ${BYTES_TYPE}`);
+
+    // JSON has no charset (RFC 8259, 11), and neither have bytes.
+    const isLines = this.#splitter instanceof TextLines;
+    this.#charset = isLines ? decoderOfCharset(media.params.get("charset") ?? "utf-8") : undefined;
+    const format = [isLines, this.#json !== undefined, this.#charset?.encoding];
+    this.#meaning = JSON.stringify([format, query.key?.toString(), query.objects]);
+  }
+
+  #requestKeyIn(headers: IncomingHttpHeaders): string | undefined {
+    const key = idempotencyKeyIn(headers);
+    if (key === undefined || takesIdempotencyKeys(this.#context)) return key;
+
+    // The sender of a webhook adds the header by itself, and drops what is refused.
+    if (!this.isOfShipper) throw needsUpgrade();
+    this.#warnings.add(`${needsUpgrade().message}; until then, a repeat is stored again`);
+    return undefined;
+  }
+
+  get hasRequestKey(): boolean {
+    return this.#requestKey !== undefined;
   }
 
   get hasCondition(): boolean {
@@ -181,6 +212,21 @@ export class Upload {
     if (sequence !== undefined) this.#lastBatch = { sequence, checksums: [] };
   }
 
+  /**
+   * Opens the name of the `Idempotency-Key`, if there is one, to skip what an earlier attempt has
+   * appended.
+   * @param identity who the caller is
+   */
+  async openRequestKey(identity: string, body: AsyncIterable<Buffer>): Promise<void> {
+    if (this.#requestKey === undefined) return;
+    const opening = await openingOfRequest(`${identity}\n${this.#requestKey}`, this.#meaning, body);
+    try {
+      this.#producer = await this.#relay.call("OpenName", opening);
+    } catch (thrown) {
+      throw refusalOfKey(thrown);
+    }
+  }
+
   /** Refuses the request, before it appends anything, unless its skipped records are a repeat. */
   async #checkRepeat(): Promise<void> {
     const [name, batch] = [this.#name, this.#lastBatch];
@@ -198,7 +244,8 @@ export class Upload {
 
   /** Returns whether the client can repeat the request without writing any record twice. */
   mayRepeat(outcome: Outcome): boolean {
-    return this.#name !== undefined || (outcome === "failed" && this.#written.records === 0);
+    const isNamed = this.#name !== undefined || this.hasRequestKey;
+    return isNamed || (outcome === "failed" && this.#written.records === 0);
   }
 
   /**
@@ -207,7 +254,8 @@ export class Upload {
    */
   async append(body: AsyncIterable<Buffer>, hasFullBatch: () => void): Promise<void> {
     const isText = this.#json !== undefined || this.#splitter instanceof TextLines;
-    for await (const chunk of isText ? asUtf8(body) : body) {
+    const unicode = this.#charset === undefined ? body : fromCharset(body, this.#charset);
+    for await (const chunk of isText ? asUtf8(unicode) : body) {
       for (const line of this.#splitter.split(chunk)) {
         if (!this.#take(line)) continue;
         hasFullBatch();
@@ -311,7 +359,7 @@ export class Upload {
     if (this.#written.records > 0) {
       throw invalid(
         "the producer has appended a part of the lines before, so they cannot be one batch",
-        "give each request with a condition its own producer name, or none",
+        "give a request with a condition an Idempotency-Key instead of a producer name",
       );
     }
     if (this.#isFull) {
@@ -329,14 +377,6 @@ export class Upload {
       return input && withRunAt(batchRecordOf(input), this.#runAtMs);
     }
 
-    const charset = this.#otherCharset;
-    // Some clients declare Latin-1 for all text, even if it is ASCII or has a byte order mark.
-    if (charset !== undefined && (!isUtf8(line) || line.includes(0))) {
-      this.#warnings.add(
-        `the body is stored byte for byte in ${charset}, and readers expect UTF-8: ` +
-          `convert it first with iconv -f ${charset} -t UTF-8`,
-      );
-    }
     return withRunAt({ key: this.#key, value: line, headers: [] }, this.#runAtMs);
   }
 
@@ -370,7 +410,9 @@ export class Upload {
       traceparent: this.#traceparent,
     };
 
-    const { offset } = await this.#relay.call("Append", request);
+    const { offset } = await this.#relay.call("Append", request).catch((thrown: unknown) => {
+      throw this.hasRequestKey ? lossOfKey(thrown) : thrown;
+    });
     const { firstOffset = offset } = this.#written;
     const lastOffset = offset + recordCount - 1;
     this.#written = { ...this.#written, records, firstOffset, lastOffset };

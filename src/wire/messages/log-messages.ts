@@ -201,6 +201,12 @@ export interface OpenNameRequest {
    * takes the name.
    */
   readonly resumes: boolean;
+  /**
+   * True if the name stands for one request, as an Idempotency-Key does over HTTP. `holder` is then
+   * a hash of the request, and PRODUCER_FENCED means that the name has records of another one. A
+   * log remembers such a name for 10 minutes, and at most the newest 10 000. Cluster version 15.
+   */
+  readonly forRequest?: boolean | undefined;
 }
 
 export interface OpenNameResponse {

@@ -358,18 +358,14 @@ describe("POST /records of a file as people write it", () => {
   const FORM = { "content-type": "application/x-www-form-urlencoded" };
   const LATIN = { "content-type": 'text/plain; Charset="ISO-8859-1"' };
 
-  it.each<[string, Buffer, Record<string, string>]>([
-    ["--data-binary @FILE", Buffer.from("ab"), FORM],
-    ["iconv -f iso-8859-1", Buffer.from("ü", "latin1"), LATIN],
-    ["ignored the header Content-MD5", Buffer.from("a"), { "content-md5": "1" }],
-  ])("stores the body as it came and warns: %s", async (warning, body, headers) => {
+  it("stores a form without a line end as it came, and warns", async () => {
     await using served = await serve();
-    expect(await post(served.urls[0], body, headers)).toMatchObject({
+
+    expect(await post(served.urls[0], "ab", FORM)).toMatchObject({
       status: 200,
-      body: { records: 1, warning: expect.stringContaining(warning) },
+      body: { records: 1, warning: expect.stringContaining("--data-binary @FILE") },
     });
-    const [{ value } = {}] = await read(served.urls[0]);
-    expect([body.toString(), { base64: body.toString("base64") }]).toContainEqual(value);
+    expect(await values(served.urls[0])).toEqual(["ab"]);
   });
 
   it.each([FORM, LATIN, { "if-match": "*" }])(
@@ -382,7 +378,6 @@ describe("POST /records of a file as people write it", () => {
   );
 
   it.each([
-    ["idempotency-key", "?producer=NAME"],
     ["content-range", "send all of it again"],
     ["if-unmodified-since", "?expect-next-offset=N"],
   ])("refuses the header %s, which it would not honour", async (name, hint) => {
@@ -400,6 +395,17 @@ describe("POST /records of a file as people write it", () => {
     const answer = await post(`${served.urls[0]}?${query}`, '{"a":1}', { "idempotency-key": "1" });
 
     expect(answer).toMatchObject({ status: 200, body: { records: 1 } });
+  });
+
+  it("refuses Idempotency-Key until the cluster is upgraded, except from a webhook", async () => {
+    await using served = await serve();
+    const node = served.cluster.node("n1");
+    const status = node.status.bind(node);
+    vi.spyOn(node, "status").mockImplementation(() => ({ ...status(), clusterVersion: 14 }));
+    const keyed = (query: string) => post(served.urls[0] + query, "{}", { "idempotency-key": "1" });
+
+    expect((await keyed("")).body["hint"]).toContain("balsa upgrade");
+    expect((await keyed("?format=objects")).body["warning"]).toContain("stored again");
   });
 
   it("names `curl -d` when the lines of JSON are joined", async () => {

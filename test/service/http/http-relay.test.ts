@@ -5,6 +5,7 @@ import { type IncomingMessage, request as plainRequest } from "node:http";
 import { request as secureRequest } from "node:https";
 import { json } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { CLUSTER_VERSION } from "../../../src/common/cluster-version.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { systemClock } from "../../../src/common/system-ports.ts";
 import type { AccessRules } from "../../../src/runtime/config/access-file.ts";
@@ -29,6 +30,8 @@ async function serve(authority?: TestAuthority) {
   const parts = [];
   for (const nodeId of ["n1", "n2", "n3"]) {
     const node = new FakeNode(nodeId);
+    const status = node.status.bind(node);
+    node.status = () => ({ ...status(), clusterVersion: CLUSTER_VERSION });
     node.membership = { voters: ["n1", "n2", "n3"] };
     const tls = await authority?.load(`balsa:node:${nodeId}`);
     const access = new AccessControl(RULES, { clock: systemClock, log: () => undefined });
@@ -65,7 +68,7 @@ async function serveWithTls() {
 }
 
 describe("An append to a follower", () => {
-  it("is stored for a certificate, a token and anybody, without the leader's HTTP port", async () => {
+  it("is stored for a certificate, a token and anybody, if only it has an HTTP port", async () => {
     const { alice, follower, leader, post } = await serveWithTls();
 
     expect(await post(alice, "?producer=p")).toMatchObject({ status: 200, firstOffset: 0 });
@@ -112,6 +115,20 @@ describe("An append to a follower", () => {
     await post({ headers: { ...TOKEN.headers, traceparent: "cc-1-2-01" } });
 
     expect(continueSpan.mock.calls).toEqual([["cc-1-2-01", "default"]]);
+  });
+
+  it("may have an Idempotency-Key, which no other caller's key can meet", async () => {
+    const { alice, leader, post } = await serveWithTls();
+    const headers = { "idempotency-key": "1" };
+
+    const answers = [
+      await post({ ...alice, headers }),
+      await post({ ...alice, headers }),
+      await post({ headers: { ...TOKEN.headers, ...headers } }),
+    ];
+
+    expect(answers).toMatchObject([{ status: 200 }, { status: 200 }, { status: 200 }]);
+    expect(leader.node.cursors.all().map(({ kind }) => kind)).toEqual(["request", "request"]);
   });
 
   it("follows a leadership that has moved on", async () => {

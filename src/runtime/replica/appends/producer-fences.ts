@@ -1,5 +1,5 @@
 import { LogError } from "../../../common/errors.ts";
-import { FIRST_NAMED_ID, type ProducerStamp } from "../../../common/frame.ts";
+import { FIRST_NAMED_ID, isRequestId, type ProducerStamp } from "../../../common/frame.ts";
 
 /**
  * A leader remembers this many producers. It first forgets the producer that opened its stream
@@ -18,6 +18,9 @@ export class ProducerFences {
 
   /** @throws LogError PRODUCER_FENCED when a newer epoch has been opened. */
   open(id: number, epoch: number): void {
+    // The table of names fences the attempts of a request. Here they would crowd out the streams.
+    if (isRequestId(id)) return;
+
     const known = this.#epochs.get(id);
     if (known !== undefined && known > epoch) throw fenced(id, epoch);
     this.#epochs.delete(id);
@@ -36,9 +39,8 @@ export class ProducerFences {
 
   /** Returns the error for an append whose epoch is not open here, or undefined if it is open. */
   check(producer: ProducerStamp | undefined): LogError | undefined {
-    if (producer === undefined || this.#epochs.get(producer.id) === producer.epoch) {
-      return undefined;
-    }
+    if (producer === undefined || isRequestId(producer.id)) return undefined;
+    if (this.#epochs.get(producer.id) === producer.epoch) return undefined;
     return fenced(producer.id, producer.epoch);
   }
 

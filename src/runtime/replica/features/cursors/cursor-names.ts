@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { Offset } from "../../../../common/brand.ts";
 import { LogError } from "../../../../common/errors.ts";
-import { FIRST_NAMED_ID, QUEUE_ID_BASE } from "../../../../common/frame.ts";
+import { FIRST_NAMED_ID, REQUEST_ID_BASE } from "../../../../common/frame.ts";
 import {
   type Cursor,
   type CursorKind,
@@ -11,7 +11,7 @@ import {
 } from "../../../../statemachine/cursors.ts";
 
 /** An epoch is a u32 in the header of a frame. The id of a name contains its first epoch. */
-const MAX_EPOCH = QUEUE_ID_BASE - FIRST_NAMED_ID;
+const MAX_EPOCH = REQUEST_ID_BASE - FIRST_NAMED_ID;
 
 export function hashOf(kind: CursorKind, name: string): string {
   return createHash("sha256").update(`${kind} ${name}`).digest("hex").slice(0, 32);

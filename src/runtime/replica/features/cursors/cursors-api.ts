@@ -20,6 +20,12 @@ export interface CursorsApi {
    */
   open(kind: CursorKind, name: string, opening?: CursorOpening): Promise<CursorOpened>;
   /**
+   * Opens the name of a producer that appends one request. The log soon forgets such a name.
+   * @param holder a hash of the request's content
+   * @throws LogError PRODUCER_FENCED if the name has records of a request with another hash
+   */
+  openRequest(name: string, holder: number): Promise<CursorOpened>;
+  /**
    * Sets the offset that a consumer group reads next. It can decrease only if `mayGoBack` is set.
    * @throws LogError PRODUCER_FENCED if `epoch` is not the group's current epoch
    */

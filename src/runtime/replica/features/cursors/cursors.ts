@@ -47,6 +47,7 @@ import { checkFilter } from "./group-filter.ts";
 import { KafkaGroups } from "./kafka-groups.ts";
 import { LagTimestamps } from "./lag-timestamps.ts";
 import { UncommittedGroups } from "./uncommitted-groups.ts";
+import { openRequestName } from "./request-names.ts";
 import type { ProposalQueue } from "../../appends/proposals.ts";
 import { CursorChanges } from "./cursor-changes.ts";
 
@@ -122,6 +123,10 @@ export class Cursors implements CursorsApi {
         first: firstMayRise ? Math.max(first, start) : first,
       });
     });
+  }
+
+  openRequest(name: string, holder: number): Promise<CursorOpened> {
+    return openRequestName(this.#context, this.#changes, name, holder);
   }
 
   async #open(kind: CursorKind, name: string, opening: CursorOpening): Promise<CursorOpened> {
@@ -272,7 +277,8 @@ export class Cursors implements CursorsApi {
   }
 
   all(): readonly CursorStatus[] {
-    return this.#context.state.cursors.all().map((name) => this.#statusOf(name));
+    const lasting = this.#context.state.cursors.all().filter(({ kind }) => kind !== "request");
+    return lasting.map((name) => this.#statusOf(name));
   }
 
   assumed(): readonly Cursor[] {
@@ -423,7 +429,10 @@ export class Cursors implements CursorsApi {
     throw new LogError("INVALID_ARGUMENT", `the log knows ${MAX_NAMES} ${kind}s already`, {
       hint:
         `find an unused one with \`balsa ${kind} list\`; ` +
-        `\`balsa ${kind} delete NAME\` deletes it with its position`,
+        `\`balsa ${kind} delete NAME\` deletes it with its position` +
+        (kind === "producer"
+          ? "; over HTTP, give a single request an Idempotency-Key instead"
+          : ""),
     });
   }
 }

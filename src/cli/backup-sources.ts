@@ -225,6 +225,11 @@ class NodeFiles implements BackupSource {
     return (await this.#call("Segments", { maxSegments: 1 })).logStartOffset;
   }
 
+  async hasStateMachine(): Promise<boolean> {
+    if (!isDefaultLog({ id: this.#logId })) return false;
+    return (await this.#call("Segments", { maxSegments: 1 })).hasStateMachine === true;
+  }
+
   async segments(): ReturnType<BackupSource["segments"]> {
     const { segments } = await allSegments((page) => this.#call("Segments", page));
     return segments.filter(({ state }) => state !== "compacted") as unknown as SegmentStatus[];

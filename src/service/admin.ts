@@ -1,5 +1,6 @@
 import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
+import { isDefaultLog } from "../common/log-id.ts";
 import { MAX_CLEANUP_WAIT_MS } from "../common/limits.ts";
 import { sleep } from "../common/scope.ts";
 import { settingText } from "../common/text/quantity.ts";
@@ -114,7 +115,7 @@ function keysBesideSegments(log: LogApi): readonly string[] {
 }
 
 export async function segments(
-  { log }: ServiceContext,
+  { log, node }: ServiceContext,
   page: SegmentsRequest,
   _signal: AbortSignal,
   { rights = ALL_RIGHTS }: ServerCall,
@@ -132,6 +133,7 @@ export async function segments(
   return {
     nodeId: log.nodeId,
     ...(page.dryRun && { isDryRun: true }),
+    ...(isDefaultLog(log) && node.hasStateMachine && { hasStateMachine: true }),
     ...(page.keys === true && { stateKeys: { keyIds: keysBesideSegments(log) } }),
     logStartOffset,
     highWatermark,

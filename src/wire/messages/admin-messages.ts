@@ -295,6 +295,8 @@ export interface SegmentsResponse {
   readonly stateKeys?: WireStateKeys | null | undefined;
   /** True in the answer to a dry run, so that a caller can be sure that the node has done one. */
   readonly isDryRun?: boolean | undefined;
+  /** True if a program builds its state from this log. A backup keeps that fact. */
+  readonly hasStateMachine?: boolean | undefined;
 }
 
 /**

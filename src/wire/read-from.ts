@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { otherUnitOf } from "../common/time-units.ts";
 import type { LastOfKeyResponse } from "./messages/log-messages.ts";
 
 /** Where to begin to read. */
@@ -86,6 +87,7 @@ export function readFromIn(text: string): ReadFrom | undefined {
   const [, sign, digits] = /^([@-]?)(\d+)$/.exec(text) ?? [];
   const number = Number(digits);
   if (Number.isSafeInteger(number)) {
+    if (sign === "@" && otherUnitOf(number) === "microseconds") return undefined;
     if (sign === "@") return { timestamp: number < LEAST_MS ? number * 1000 : number };
     if (sign === "") return { offset: number };
     return number === 0 ? "end" : { last: number };

@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { asCopy, plainOr } from "../../src/client/record.ts";
 import { type Codec, codecs, GiveUp } from "../../src/index.ts";
 import { JsonRecords } from "../../src/input/json-records.ts";
+import { readFromIn } from "../../src/wire/read-from.ts";
 import { startRig } from "./queue-rig.ts";
 
 const SECONDS = 1_769_860_800;
@@ -59,6 +60,11 @@ describe("A position", () => {
     expect(() => orders.tail({ from: { timestamp } })).toThrow(cause);
     expect(() => orders.tail({ to: { timestamp } })).toThrow(cause);
     await expect(orders.admin.seekGroup("g", { timestamp })).rejects.toThrow(cause);
+  });
+
+  it("in a URL or a command is no time in microseconds", () => {
+    expect(readFromIn(`@${SECONDS}000`)).toEqual({ timestamp: SECONDS * 1000 });
+    expect(readFromIn(`@${SECONDS}000000`)).toBeUndefined();
   });
 
   it("of a group or a queue may be the log's end, but not beyond it", async () => {

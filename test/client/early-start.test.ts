@@ -54,6 +54,21 @@ describe.each(READERS)("The start of %s", (_name, reader, first) => {
 });
 
 describe("A tail from the end", () => {
+  it("gets the result that a group of the same client appends", async () => {
+    const { cluster, caller, orders } = await startFaultRig();
+    await cluster.result(orders.producer().append({ key: "k", value: "order" }));
+    const client = await cluster.result(caller("n2", "n3", "n1").connect());
+    const group = client.group("g", { source: "orders", autoCommit: false });
+    const { value: commit } = await cluster.result(group[Symbol.asyncIterator]().next());
+
+    const resume = paused(cluster.simulation, cluster.host("n2"));
+    const tail = client.tail({ from: "end", codec });
+    await cluster.result(group.append(["bill"], { commit }));
+    resume();
+
+    expect(await cluster.result(firstOf(tail))).toBe("bill");
+  });
+
   it("fails if a trim has deleted a record that came after the call", async () => {
     const { order, orders } = await startRig({ nodes: 1 });
     const tail = orders.tail({ from: "end", codec });

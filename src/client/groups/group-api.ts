@@ -57,8 +57,8 @@ export interface GroupAppendOptions<W> extends CallOptions, ConditionOptions, De
    */
   readonly commit: Processed;
   /**
-   * Encodes the inputs. By default, strings and bytes are stored as they are, and the group's codec
-   * encodes other values.
+   * Encodes the inputs. By default, bytes are stored as they are, and the group's codec encodes
+   * other values. A string is then refused, unless that codec stores it as plain text.
    */
   readonly codec?: Codec<W> | undefined;
 }

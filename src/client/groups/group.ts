@@ -657,6 +657,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
     const { next } = span;
     let maybeWritten = false;
     try {
+      const starts = this.#context.pendingStarts.get(this.#context.binding.name);
+      if (starts !== undefined) await within(signal, starts);
+
       if (runAtMs !== undefined && this.#clusterTime.isMissingFor(runAtMs)) {
         await within(
           signal,

@@ -300,6 +300,7 @@ describe("A program that creates its log unless it exists", () => {
 
     expect(await create("shop-orders")).toBe(id);
     await expect(create("shop-new")).rejects.toMatchObject(DENIED);
+    await expect(create("shop-new")).rejects.toThrow("the log shop-new does not exist");
 
     const refusal = (name: string) =>
       create(name).catch(({ code, message }) => `${code} ${message.replaceAll(name, "NAME")}`);

@@ -3,8 +3,11 @@ import { invalid, LogError } from "../../common/errors.ts";
 import { beginsLikeGzip, withHead } from "../../input/input-encoding.ts";
 import { HttpError } from "./headers.ts";
 
-/** Receives the number of bytes that are decoded so far. It may throw to refuse the body. */
-type Progress = (bytes: number) => void;
+/**
+ * Receives the number of bytes that are decoded so far, and how many the decoder may hold back. The
+ * decoder waits for it. It may throw to refuse the body.
+ */
+export type Progress = (bytes: number, heldBackBytes: number) => Promise<void>;
 type Decoder = (chunks: AsyncIterable<Buffer>, progress: Progress) => AsyncIterable<Buffer>;
 
 /** The bytes that are decompressed regardless of the ratio, and before any of them are used. */
@@ -35,7 +38,7 @@ async function* counted(chunks: AsyncIterable<Buffer>, progress: Progress): Asyn
   let bytes = 0;
   for await (const chunk of chunks) {
     bytes += chunk.length;
-    progress(bytes);
+    await progress(bytes, 0);
     yield chunk;
   }
 }
@@ -69,7 +72,7 @@ async function* inflated(
   using inflater = new Inflater();
   const held: Buffer[] = [];
   for await (const part of inflater.decode(chunks)) {
-    progress(inflater.decodedBytes);
+    await progress(inflater.decodedBytes, inflater.decodedBytes > FREE_BYTES ? 0 : FREE_BYTES);
     held.push(part);
     if (inflater.decodedBytes > FREE_BYTES) yield* held.splice(0);
   }

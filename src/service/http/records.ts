@@ -31,6 +31,7 @@ import { logService } from "../../wire/protos.ts";
 import type { AccessControl } from "../access.ts";
 import type { ServiceContext } from "../context.ts";
 import { bodyDecoder } from "./body.ts";
+import { BodyTurns } from "./body-turns.ts";
 import type { Capacity, Place } from "./capacity.ts";
 import { challengeOf, IDENTITY_HINT } from "./challenge.ts";
 import { announcesDigest, checkDigests, withoutDigest } from "./digests.ts";
@@ -367,7 +368,9 @@ export class HttpRecords {
     const { access, pending } = this.#options;
     const rights = access?.rightsOf(call);
     const credentials = (leader: string) => access?.credentialsOf(call, leader) ?? {};
-    const relay = new Relay({ context, pending, rights, credentials, signal: signalOf(response) });
+    using turns = new BodyTurns(pending);
+    const signal = signalOf(response);
+    const relay = new Relay({ context, pending: turns, rights, credentials, signal });
     const upload = new Upload(context, relay, request.headers, appendQueryOf(request));
     exchange.upload = upload;
 
@@ -390,7 +393,7 @@ export class HttpRecords {
     // full batch reserves all that it may need later.
     const grow = (bytes: number) => place.grow(bytes, upload.isUnwritten);
     const sent = () => whole?.chunks() ?? withoutDigest(request, this.#chunksOf(exchange));
-    const decoded = () => decode(sent(), grow);
+    const decoded = () => decode(sent(), turns.pace(grow));
     if (whole !== undefined) {
       await whole.receive(this.#chunksOf(exchange));
       await checkDigests(request, sent, decoded);

@@ -18,7 +18,7 @@ const MAX_HOPS = 3;
 /** The request on whose behalf the calls are made. */
 export interface Relayed extends Caller {
   readonly context: ServiceContext;
-  readonly pending: PendingAppends;
+  readonly pending: Pick<PendingAppends, "reserveSingle">;
   /** Returns the metadata that tells the leader who the caller is. */
   readonly credentials: (leader: string) => Readonly<Record<string, string>>;
   /** Returns a signal that is aborted when the caller has left. */

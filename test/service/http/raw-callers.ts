@@ -49,7 +49,8 @@ export async function serve(connections = 3200) {
       .map(({ value }) => Buffer.from(value).toString());
   const send = (text: string, to = leader) => new RawCaller(portOf(to.address), text);
   const [node, leaderCalls] = [cluster.node("n1"), cluster.services[0].log.context.calls];
-  return { leader, follower, leaderCalls, node, post, scheduler, send, stored };
+  const { pending } = cluster.services[0].log;
+  return { leader, follower, leaderCalls, node, pending, post, scheduler, send, stored };
 }
 
 export class RawCaller {

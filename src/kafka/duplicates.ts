@@ -1,51 +1,75 @@
-import type { Offset } from "../common/brand.ts";
+import { Offset } from "../common/brand.ts";
 import { copyError, LogError } from "../common/errors.ts";
-import { COMPACTED_FLAG, payloadOf } from "../common/frame.ts";
 import type { LogApi } from "../runtime/node-api.ts";
-import { frameBytes } from "../service/read.ts";
-import { iterateFrames } from "../wire/records/frame-records.ts";
+import type { AppendAck } from "../runtime/replica/appends/append-api.ts";
+import { frameBytes, offsetAfterFrames } from "../service/read.ts";
+import type { LogRecord } from "../wire/messages/log-messages.ts";
+import { iterateFrames, recordsFrom } from "../wire/records/frame-records.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { KafkaError } from "./errors.ts";
 import { NO_TIME, type TimedOffset } from "./times.ts";
 
 /**
- * Checks that a batch with a repeated sequence number has the same records as the stored batch at
- * `offset`, and returns that batch's offset and time. kafkajs may reuse the number of a failed send
- * for other records, which would be lost as a duplicate. If the stored batch was deleted or
- * compacted, it cannot be compared, and the check passes.
+ * Checks that a batch with a repeated sequence number has the same records as its first copy, and
+ * returns that copy's offset and time. kafkajs may reuse the number of a failed send for other
+ * records, which would be lost as a duplicate.
+ *
+ * Records that were deleted or compacted cannot be compared. They pass for as long as a retry can
+ * come, because Java's client answers a refusal by writing the batch a second time.
  */
 export async function checkDuplicate(
   log: LogApi,
-  offset: Offset,
+  { isLate, offset }: AppendAck,
   payload: Uint8Array,
 ): Promise<TimedOffset> {
-  try {
-    const [first] = iterateFrames(frameBytes(await log.replica().reader.read(offset, 1, "local")));
-    if (first?.header.baseOffset !== offset) return { offset, timestamp: NO_TIME };
-    const { flags, timestamp } = first.header;
-    if (flags & COMPACTED_FLAG || haveSameRecords(payloadOf(first), payload)) {
-      return { offset, timestamp };
-    }
-  } catch (thrown) {
+  const sent = decodeRecordBatch(payload);
+  const stored = await storedRecords(log, offset, offset + sent.length).catch((thrown: unknown) => {
     log.unexpected(thrown);
-    const error = LogError.from(thrown);
-    if (error.code === "OFFSET_TRIMMED") return { offset, timestamp: NO_TIME };
-    throw copyError(error, { outcome: "unknown" });
+    throw copyError(LogError.from(thrown), { outcome: "unknown" });
+  });
+
+  const counterparts = stored.flatMap((record) => sent[record.offset - offset] ?? []);
+  if (!withoutTimes(stored).equals(withoutTimes(counterparts))) {
+    throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", "other records have used this number");
+  }
+  if (isLate === true && stored.length < sent.length) {
+    const message = "records that the log no longer has have used this number";
+    throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", message);
+  }
+  return { offset, timestamp: stored[0]?.timestamp ?? NO_TIME };
+}
+
+/** Returns the records that the log still has from offset `first` up to `end`. */
+async function storedRecords(log: LogApi, first: number, end: number): Promise<LogRecord[]> {
+  const { reader } = log.replica();
+  const records: LogRecord[] = [];
+
+  let next = first;
+  while ((next = Math.max(next, reader.logStartOffset)) < end) {
+    const answer = await reader.read(Offset(next), 1, "local").catch(unlessTrimmed);
+    if (answer === undefined) break;
+
+    const bytes = frameBytes(answer);
+    for (const frame of iterateFrames(bytes)) {
+      if (frame.header.baseOffset >= end) continue;
+      for (const record of recordsFrom(frame, next)) if (record.offset < end) records.push(record);
+    }
+    next = answer.nextOffset ?? (bytes.length === 0 ? end : offsetAfterFrames(bytes));
   }
 
-  throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", "other records have used this number");
+  return records;
+}
+
+function unlessTrimmed(thrown: unknown): undefined {
+  if (LogError.from(thrown).code !== "OFFSET_TRIMMED") throw thrown;
 }
 
 /**
- * Compares two batches without their timestamps. A retried batch can have different timestamps,
- * because kafkajs sets new ones on each retry, and because the topic's timestamp type may have
- * changed.
+ * A retried batch can have different timestamps, because kafkajs sets new ones on each retry, and
+ * because the topic's timestamp type may have changed.
  */
-function haveSameRecords(first: Uint8Array, second: Uint8Array): boolean {
-  return Buffer.compare(first, second) === 0 || withoutTimes(first).equals(withoutTimes(second));
-}
-
-function withoutTimes(batch: Uint8Array): Buffer {
-  const records = decodeRecordBatch(batch);
-  return encodeRecordBatch(records.map(({ key, value, headers }) => ({ key, value, headers })));
+function withoutTimes(records: readonly Pick<LogRecord, "headers" | "key" | "value">[]): Buffer {
+  return Buffer.concat(
+    records.map(({ key, value, headers }) => encodeRecordBatch([{ key, value, headers }])),
+  );
 }

@@ -218,7 +218,7 @@ class PartitionAppend {
       metrics.answered(result, recordCount, payload.length);
       if (result instanceof LogError) outcome.reject(result);
       else if (!result.duplicate) outcome.resolve({ offset: result.offset, timestamp });
-      else checkDuplicate(log, result.offset, payload).then(outcome.resolve, outcome.reject);
+      else checkDuplicate(log, result, payload).then(outcome.resolve, outcome.reject);
     });
     return outcome.promise;
   }

@@ -1,19 +1,22 @@
 import { describe, expect, it } from "vitest";
+import { Offset } from "../../src/common/brand.ts";
 import {
   continuesKafkaProducer,
   kafkaSequence,
   kafkaSequenceAfter,
 } from "../../src/common/kafka-sequence.ts";
-import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
+import { KAFKA_PRODUCER_IDLE_MS, MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { API_VERSIONS } from "../../src/kafka/protocol/connect.ts";
 import { INIT_PRODUCER_ID, PRODUCE } from "../../src/kafka/protocol/data.ts";
+import { writeBatches } from "../../src/kafka/records/batches.ts";
 import { replacedKafkaProducer } from "../../src/runtime/replica/features/cursors/cursors.ts";
+import type { LogSettings } from "../../src/statemachine/settings.ts";
 import { batchOf, fetchFrom, KafkaCluster, produce, produceRequest } from "./kafka-cluster.ts";
 
 const from = (sequence: number, epoch = 0, id = 7) => ({ id, epoch, sequence });
 
-async function started() {
-  const cluster = await KafkaCluster.start();
+async function started(settings: Partial<LogSettings> = {}) {
+  const cluster = await KafkaCluster.start(settings);
   const leader = await cluster.leaderOf();
   const caller = cluster.connect(leader);
   const send = (...batches: (Uint8Array | null)[]) =>
@@ -164,6 +167,48 @@ describe("An idempotent producer", () => {
     await send(batchOf(["a"], from(0)));
     expect(await send(batchOf(["b"], from(0)))).toEqual(["OUT_OF_ORDER_SEQUENCE_NUMBER"]);
     expect(await values()).toEqual(["a"]);
+  });
+
+  it("is compared with the records that a trim has left of the first copy", async () => {
+    const { cluster, send } = await started();
+    await send(batchOf(["a", "b"], from(0)));
+    await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(1)));
+
+    expect(await send(batchOf(["a", "b"], from(0)))).toEqual([0]);
+    expect(await send(batchOf(["a", "x"], from(0)))).toEqual(["OUT_OF_ORDER_SEQUENCE_NUMBER"]);
+  });
+
+  it("is compared with the records that compaction has left of the first copy", async () => {
+    const { cluster, send } = await started({ cleanupPolicy: "compact" });
+    const keyed = (...texts: string[]) => {
+      const records = texts.map((text) => {
+        return { key: Buffer.from(text.charAt(0)), value: Buffer.from(text), headers: [] };
+      });
+      const batch = { baseOffset: 0, nextOffset: texts.length, timestamp: 0, records };
+      return writeBatches([{ ...batch, producer: from(0) }]);
+    };
+    await send(keyed("a1", "b1", "a2", "c1", "c2"));
+    const { maintenance, reader } = (await cluster.leadingLog()).replica();
+    await cluster.result(maintenance.triggerSnapshot());
+    await cluster.simulation.runFor(3000);
+    expect(await cluster.result(reader.offsets("local"))).toMatchObject({ compactedTo: 5 });
+
+    expect(await send(keyed("a1", "b1", "a2", "c1", "c2"))).toEqual([0]);
+    const others = keyed("a1", "b1", "a2", "c1", "c3");
+    expect(await send(others)).toEqual(["OUT_OF_ORDER_SEQUENCE_NUMBER"]);
+  });
+
+  it("may repeat a deleted batch only for as long as clients retry", async () => {
+    const { cluster, send } = await started();
+    const [deleted, kept] = [batchOf(["a"], from(0)), batchOf(["b"], from(1))];
+    await send(deleted, kept);
+    await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(1)));
+    expect(await send(deleted)).toEqual([0]);
+
+    await cluster.simulation.runFor(KAFKA_PRODUCER_IDLE_MS + 1000);
+    const caller = cluster.connect(await cluster.leaderOf());
+    expect(await cluster.result(produce(caller, deleted))).toBe("OUT_OF_ORDER_SEQUENCE_NUMBER");
+    expect(await cluster.result(produce(caller, kept))).toBe(1);
   });
 
   it("gives its place to a new producer only after 15 idle minutes", () => {

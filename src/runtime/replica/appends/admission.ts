@@ -11,6 +11,7 @@ import {
   kafkaEpochOf,
   kafkaSequenceAfter,
 } from "../../../common/kafka-sequence.ts";
+import { KAFKA_PRODUCER_IDLE_MS } from "../../../common/limits.ts";
 import { changesCursors } from "../../../statemachine/control.ts";
 import {
   type CursorKind,
@@ -223,11 +224,14 @@ export class AppendChecks {
    * log remembers this very batch, because an acknowledgement without a copy would lose records.
    */
   #kafkaFirstCopy(id: number, sequence: number, recordCount: number): AppendAck | LogError {
-    const { latest = [], next = 0 } = this.#context.state.cursors.get(id) ?? {};
+    const { log, state, time } = this.#context;
+    const { latest = [], next = 0, usedMs = 0 } = state.cursors.get(id) ?? {};
     const after = kafkaSequenceAfter(sequence, recordCount);
     const first = latest.find((one) => one.sequence === sequence && one.next === after);
     if (first !== undefined) {
-      return { offset: first.offset, term: first.term, index: first.index, duplicate: true };
+      const { index, offset, term } = first;
+      const isLate = usedMs + KAFKA_PRODUCER_IDLE_MS < time.nowMs(log.tail.timestamp);
+      return { offset, term, index, duplicate: true, ...(isLate && { isLate }) };
     }
     return kafkaEpochOf(sequence) < kafkaEpochOf(next)
       ? new LogError("PRODUCER_FENCED", "the Kafka producer has written in a later epoch")

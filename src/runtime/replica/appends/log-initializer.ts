@@ -1,6 +1,7 @@
 import { OLDEST_RUNNING_VERSION } from "../../../common/cluster-version.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { Control } from "../../../statemachine/control.ts";
+import type { Cursor } from "../../../statemachine/cursors.ts";
 import { KeyChooser } from "../features/encryption/encryption.ts";
 import type { ReplicaContext } from "../replica-context.ts";
 import type { AppendCallback } from "./append-api.ts";
@@ -19,7 +20,7 @@ interface Queue {
 /**
  * Proposes what a log needs before its leader accepts appends. An old log gets the oldest running
  * version, and then a new log gets its first key and its first settings. A restored one may need
- * only the key.
+ * only the key, or must forget the Kafka producers of its original.
  */
 export class LogInitializer {
   readonly #context: ReplicaContext;
@@ -34,7 +35,8 @@ export class LogInitializer {
   }
 
   get isDone(): boolean {
-    return !this.#isOld && !this.#lacksKey && this.#context.state.settings !== undefined;
+    if (this.#isOld || this.#lacksKey || this.#foreignProducers.length > 0) return false;
+    return this.#context.state.settings !== undefined;
   }
 
   /**
@@ -46,6 +48,9 @@ export class LogInitializer {
     this.#isProposed = true;
 
     if (this.#isOld) return this.#propose([{ control: "version", version: this.#oldestVersion }]);
+
+    const forgets = this.#foreignProducers.map(({ id }): Control => ({ control: "forget", id }));
+    if (forgets.length > 0) return this.#propose(forgets);
 
     const key = this.#keys.next();
     if (key === "awaited") return this.#beginLater();
@@ -73,6 +78,19 @@ export class LogInitializer {
     const { defaultLog, directory, state } = this.#context;
     if (directory.identity.current.log?.originIndex === undefined) return false;
     return state.encryptionKeys.length === 0 && (defaultLog?.keyIds().length ?? 0) > 0;
+  }
+
+  /**
+   * The Kafka producers that have written only to the log whose files this one began with. Release
+   * 0.12.0 left them in a copy, which then takes their first batches for duplicates.
+   */
+  get #foreignProducers(): readonly Cursor[] {
+    const { directory, state } = this.#context;
+    const originIndex = directory.identity.current.log?.originIndex;
+    if (originIndex === undefined) return [];
+    return state.cursors.all().filter(({ kind, latest }) => {
+      return kind === "kafkaProducer" && (latest.at(-1)?.index ?? Infinity) <= originIndex;
+    });
   }
 
   #propose(entries: readonly Control[]): void {

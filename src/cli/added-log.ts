@@ -4,6 +4,7 @@ import { exactName } from "../common/partition-name.ts";
 import { shellWord } from "../common/shell-word.ts";
 import { systemClock, systemScheduler } from "../common/system-ports.ts";
 import { sizeText } from "../common/text/event-text.ts";
+import { printable } from "../common/text/printable.ts";
 import type {
   AddedLog,
   AddedPartition,
@@ -21,6 +22,8 @@ import { printObject } from "./output/output.ts";
 import { say } from "./output/terminal.ts";
 
 const PROGRESS_EVERY_MS = 2000;
+
+const WITHOUT_READERS = "with --without-readers, a new log begins without groups and queues";
 
 const STEP_TEXTS: Readonly<Record<Progress["step"], string>> = {
   fetching: "fetching the files",
@@ -97,6 +100,7 @@ export async function printAdded(
     head,
     ...added.partitions.flatMap(partitionLines),
     ...readers.flatMap((one) => [readerText(one), ...one.commands.map((line) => `  ${line}`)]),
+    ...(readers.some(({ state }) => state === "kept") ? [WITHOUT_READERS] : []),
     ...(added.outcome === "planned" ? ["nothing was changed; to do it, leave out --dry-run"] : []),
   ];
 
@@ -114,16 +118,20 @@ function partitionLines({ firstOffset, missing, name, nextOffset }: AddedPartiti
 
 function readerText(reader: ListedReader): string {
   const { formerOffset, kind, name, offset, source, state, storedIn } = reader;
-  const shown = name === "" ? "with an encrypted name" : name;
+  const shown = name === "" ? "with an encrypted name" : printable(name);
   const who =
     kind === "kafkaGroup" ? `the Kafka group ${shown}` : `the ${kind} ${shown} of ${storedIn}`;
   const again = kind === "queue" ? "; finished jobs after that offset then run again" : "";
 
+  if (state === "kept" && source === storedIn) {
+    return `${who} comes along at offset ${offset}, and may hold back retention. To delete it:`;
+  }
   if (state === "kept") {
     return `${who} reads ${source} from offset ${offset}, and may hold it back. To delete it:`;
   }
   if (state === "dropped") {
-    return `${who} is left out, because it read ${source}, at offset ${offset}${again}. To add it:`;
+    const why = source === storedIn ? "" : `, because it read ${source},`;
+    return `${who} is left out${why} at offset ${offset}${again}. To add it:`;
   }
   const outside = formerOffset === undefined ? "" : `, outside of ${source}`;
   // A program that still runs would create its group again, on the original.
@@ -134,7 +142,9 @@ function readerText(reader: ListedReader): string {
 /** Returns the commands that make a reader read its `source`, or that delete a kept one. */
 function commandsFor(reader: ListedReader, hasPartitions: boolean): readonly string[] {
   const { byKey, kind, offset, state, storedIn } = reader;
-  const name = shellWord(reader.name || "NAME");
+  // Even in quotes, a line break would begin a line that looks like a command.
+  const isPlain = reader.name !== "" && printable(reader.name) === reader.name;
+  const name = isPlain ? shellWord(reader.name) : "NAME";
   const source = hasPartitions && state === "behind" ? exactName(reader.source) : reader.source;
   const withName = (command: string, flags: string): string =>
     name.startsWith("-")
@@ -146,7 +156,7 @@ function commandsFor(reader: ListedReader, hasPartitions: boolean): readonly str
   }
 
   const log = logSuffix(hasPartitions && state !== "behind" ? exactName(storedIn) : storedIn);
-  const place = `${log}${logSuffix(source).replace("--log", "--source")}`;
+  const place = source === storedIn ? log : log + logSuffix(source).replace("--log", "--source");
   const order = byKey ? " --order key" : "";
   const [deletion, creation] =
     kind === "group"

@@ -50,6 +50,38 @@ describe("`restore --as` and `log copy`", () => {
     expect(await succeed("tail --log test@1 -o start -e -f %o:%v,")).toBe("0:apple,1:pear,2:plum,");
   });
 
+  it("say which readers come along, with names that stay text, and can leave them out", async () => {
+    const cluster = await newCluster();
+    const succeed = async (line: string, ...words: string[]): Promise<string> => {
+      const { code, stderr, stdout } = await cluster.balsa([...line.split(" "), ...words]);
+      expect(code, `${line}: ${stderr}`).toBe(0);
+      return String(stdout);
+    };
+    const commandsIn = (text: string) =>
+      [...text.matchAll(/^ *balsa (.*)/gm)].map(([, one]) => one);
+
+    await cluster.up();
+    await succeed("log create orders");
+    await succeed("queue work mail --log orders --until-empty -- true");
+    await succeed("append --log orders apple");
+    await succeed("group seek --create --log orders --to 1", "x\n  balsa log delete orders --yes");
+
+    const printed = await succeed("log copy orders with --temp-dir temporary");
+    expect(printed).toContain("the queue mail of with comes along at offset 0");
+    expect(printed).toContain("the group x\\n  balsa log delete orders --yes of with comes along");
+    expect(commandsIn(printed)).toEqual([
+      "group delete NAME --log with",
+      "queue delete mail --log with --yes",
+    ]);
+
+    const bare = await succeed("log copy orders bare --without-readers --temp-dir temporary");
+    expect(commandsIn(bare)).toEqual([
+      "group seek NAME --create --log bare --to 1",
+      "queue work mail --log bare --from 0 -- YOUR-COMMAND",
+    ]);
+    expect(await succeed("queue list --log bare --json")).not.toContain("mail");
+  });
+
   it("keep records only in a private folder, which Ctrl-C removes", async () => {
     const cluster = await newCluster();
     const program = `

@@ -10,6 +10,11 @@ import { clusterFlags } from "../connection/cluster-client.ts";
 import { askLog, askLogs } from "../connection/cluster-logs.ts";
 import { withPrivateFolder } from "../directories/private-folder.ts";
 
+export const withoutReadersFlag = {
+  type: "boolean",
+  describe: "Leave the log's groups and queues out of the new log",
+} as const;
+
 export const copy = defineCommand({
   details:
     "The copy has the same offsets, times, keys, headers, settings and partitions, and the same\n" +
@@ -38,12 +43,20 @@ export const copy = defineCommand({
       type: "boolean",
       describe: "Turn retention.ms and retention.bytes off in the copy",
     },
-    "dry-run": { type: "boolean", describe: "Check the name, the rights and the space only" },
+    "accept-loss": {
+      type: "boolean",
+      describe: "Copy even if retention at once deletes records that the original keeps",
+    },
+    "without-readers": withoutReadersFlag,
+    "dry-run": {
+      type: "boolean",
+      describe: "Only list the readers, and check the name, the rights and the space",
+    },
     ...clusterFlags,
   },
-  examples: [["log copy orders orders-test", "to try a program on real records"]],
+  examples: [["log copy orders orders-test --without-readers", "to try a program on real records"]],
   async run(args) {
-    const { dryRun, keepAll, log, name } = args;
+    const { acceptLoss, dryRun, keepAll, log, name, withoutReaders } = args;
     refuseDefaultLog(checkTopicName(log));
     const { printAdded, withRunningCluster } = await import("../added-log.ts");
     const { rolledSources } = await import("../backup-sources.ts");
@@ -63,6 +76,8 @@ export const copy = defineCommand({
           ...options,
           name,
           keepAll,
+          acceptLoss,
+          withoutReaders,
           dryRun,
           fileSystem: nodeFileSystem,
           folder,

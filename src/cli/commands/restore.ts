@@ -26,7 +26,7 @@ import { corruptionFound, invalidValue } from "../failure.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 import { folderFlag, noBackup } from "./backup.ts";
-import { refuseDefaultLog } from "./log-copy.ts";
+import { refuseDefaultLog, withoutReadersFlag } from "./log-copy.ts";
 import { parseUntil } from "../records/read-position.ts";
 import { hideDataFromGit } from "../../server/git-ignore.ts";
 
@@ -63,8 +63,10 @@ export const restore = defineCommand({
     },
     "accept-loss": {
       type: "boolean",
-      describe: "With --as: restore what is left, even if a backup is corrupt",
+      describe:
+        "With --as: go on even if a backup is corrupt, or retention deletes records at once",
     },
+    "without-readers": withoutReadersFlag,
     "keep-all": {
       type: "boolean",
       describe: "Turn retention.ms and retention.bytes off, so that the nodes delete nothing",
@@ -76,6 +78,7 @@ export const restore = defineCommand({
     ["data-dir", "with", "as"],
     ["nodes", "with", "as"],
     ["accept-loss", "without", "as"],
+    ["without-readers", "without", "as"],
     ["endpoints", "without", "as"],
   ],
   examples: [
@@ -180,6 +183,7 @@ interface OneLogArguments extends ClusterArguments, OutputArguments {
   readonly to: RestorePoint | undefined;
   readonly acceptLoss: boolean;
   readonly keepAll: boolean;
+  readonly withoutReaders: boolean;
   readonly dryRun: boolean;
 }
 
@@ -189,7 +193,7 @@ async function restoreAs(
   backups: readonly Backup[],
   unreadOf: (plan: RestorePlan) => readonly string[],
 ): Promise<void> {
-  const { acceptLoss, as: name, dryRun, folder, keepAll, to } = args;
+  const { acceptLoss, as: name, dryRun, folder, keepAll, to, withoutReaders } = args;
   if (args.log === undefined) {
     throw badUsage("--as needs --log, the name in the backup", helpHint(["restore"]));
   }
@@ -209,7 +213,15 @@ async function restoreAs(
 
   const { printAdded, withRunningCluster } = await import("../added-log.ts");
   const { restoreOneLog } = await import("../../offline/one-log/restore-one-log.ts");
-  const request = { fileSystem: nodeFileSystem, folder, backups, log, to };
+  const request = {
+    fileSystem: nodeFileSystem,
+    folder,
+    backups,
+    log,
+    to,
+    acceptLoss,
+    withoutReaders,
+  };
   const restored = await withRunningCluster(args, (options) =>
     restoreOneLog({ ...options, ...request, name, keepAll, dryRun, approve }),
   );

@@ -7,10 +7,12 @@ import { LogState } from "../../statemachine/log-state.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import type { WireIncomingLog } from "../../wire/messages/admin-messages.ts";
 import type { NewLog } from "../offline-entries.ts";
-import { readerWarnings, retentionWarnings, settingsWarnings } from "../restore/added-entries.ts";
+import { readerWarnings, settingsWarnings } from "../restore/added-entries.ts";
 import { firstOffsetOf } from "../restore/best-copy.ts";
 import type { PlannedLog, RestorePlan } from "../restore/restore-plan.ts";
+import { inherit } from "./inheritance.ts";
 import { type Reader, runningReaders, type StoredReader, storedReaders } from "./readers.ts";
+import { retentionLosses } from "./retention-loss.ts";
 import { passing, type RunningCluster } from "./running-cluster.ts";
 import { FileSender, type Shipment } from "./send-files.ts";
 import { shipmentOf } from "./shipment.ts";
@@ -29,9 +31,13 @@ export interface AddOptions {
   readonly name: string;
   /** If true, retention is turned off in the new log. */
   readonly keepAll?: boolean | undefined;
+  /** If true, the new log has none of the groups and queues that the original stores. */
+  readonly withoutReaders?: boolean | undefined;
+  /** If true, retention may delete records of the new log at once. */
+  readonly acceptLoss?: boolean | undefined;
   /** If true, everything is checked and nothing is sent. */
   readonly dryRun?: boolean | undefined;
-  /** The current time, which is used to warn about records that retention will delete. */
+  /** The current time, which decides which records retention will delete. */
   readonly wallMs: number;
   readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
@@ -43,17 +49,19 @@ export interface Original extends BackupPlace {
   readonly token: string;
   /** Whether a reader that the log stores goes on reading this other log. */
   readonly keepsReaderOf: (source: LogId) => boolean;
+  /** For each partition, the offset before which the original itself has deleted its records. */
+  readonly goneTo?: readonly number[];
   /** Logs that the backup knows, and the cluster may lack. */
   readonly otherLogs: readonly LogRef[];
   /** The Kafka groups in the backup. If omitted, those of the running cluster are taken. */
   readonly kafkaGroups?: readonly StoredReader[];
 }
 
-/** A group or a queue that stores its position in one log, and reads another. */
+/** A group or a queue that the original stores, or that reads it. */
 export interface ListedReader extends Omit<Reader, "sourceId"> {
   /**
-   * `kept` is stored in the new log, and reads a running log. `dropped` was stored in the original,
-   * and is not in the new log. `behind` is stored in a running log, and reads the original.
+   * `kept` is stored in the new log. `dropped` was stored in the original, and is not in the new
+   * log. `behind` is stored in a running log, and reads the original.
    */
   readonly state: "kept" | "dropped" | "behind";
   /** The name of the log that it reads, or is to read. */
@@ -117,37 +125,38 @@ export async function checkLog(
 }
 
 export async function addLog(options: AddOptions, original: Original): Promise<AddedLog> {
-  const { cluster, dryRun = false, keepAll = false, name, wallMs } = options;
-  const { keepsReaderOf, partitions, token } = original;
+  const { cluster, dryRun = false, keepAll = false, name, wallMs, withoutReaders } = options;
+  const { goneTo = [], partitions, token } = original;
   const { id: earlier, voters } = await checkLog(cluster, outlineOf(name, token));
   const running = await runningLogs(cluster);
 
   const plan = renamed(partitions, name);
-  const isKept = ({ sourceId }: Pick<Reader, "sourceId">): boolean =>
-    keepsReaderOf(sourceId) && running.some(({ id }) => id === sourceId);
-  const own = plan.logs.map((log) => storedReaders(log.state, log));
-  const removals = own.map((readers) => readers.flatMap((one) => (isKept(one) ? [] : one.removal)));
-  for (const [at, { state }] of plan.logs.entries()) {
-    for (const removal of removals[at] ?? []) {
-      if (removal.control === "forget") state.cursors.apply(removal, 0);
-      else state.queues.apply(removal, 0);
-    }
-  }
+  const keepsReaderOf = (source: LogId | undefined): boolean => {
+    if (withoutReaders === true) return false;
+    if (source === undefined || plan.logs.some(({ id }) => id === source)) return true;
+    return original.keepsReaderOf(source) && running.some(({ id }) => id === source);
+  };
+  const own = plan.logs.flatMap((log) => storedReaders(log.state, log));
+  const changes = plan.logs.map((log, at) =>
+    inherit({ ...log, formerName: partitions[at]?.name ?? "", keepsReaderOf }),
+  );
 
-  const shipment = shipmentOf(plan, removals, { name, token, keepAll, voters, running });
+  const shipment = shipmentOf(plan, changes, { name, token, keepAll, voters, running });
   await checkLog(cluster, shipment.log);
 
-  const notes = [
-    ...(keepAll ? [] : retentionWarnings(plan, wallMs, "at once; --keep-all keeps them")),
-    ...settingsWarnings(plan),
-    ...readerWarnings(plan, running),
-  ];
-  const nameOf = (source: LogId): string =>
-    [...running, ...original.otherLogs].find(({ id }) => id === source)?.name ?? source;
-  const inside = (await withNames(cluster, shipment.log, own.flat())).map(
+  const losses = keepAll || earlier !== undefined ? [] : retentionLosses(plan, wallMs, goneTo);
+  if (losses.length > 0 && options.acceptLoss !== true) throw refusedLoss(losses);
+  const notes = [...losses, ...settingsWarnings(plan), ...readerWarnings(plan, running)];
+
+  const known = [...plan.logs, ...running, ...original.otherLogs];
+  const inside = (await withNames(cluster, shipment.log, own)).map(
     ({ sourceId, ...reader }): ListedReader => {
-      const state = isKept({ sourceId }) ? "kept" : "dropped";
-      return { ...reader, state, source: nameOf(sourceId) };
+      const state = keepsReaderOf(sourceId) ? "kept" : "dropped";
+      return {
+        ...reader,
+        state,
+        source: known.find(({ id }) => id === sourceId)?.name ?? sourceId,
+      };
     },
   );
   const behind = await readersBehind(cluster, original, plan, shipment.log, running, notes);
@@ -161,6 +170,14 @@ export async function addLog(options: AddOptions, original: Original): Promise<A
     readers: [...inside, ...behind],
     notes,
   };
+}
+
+function refusedLoss([first = "", ...others]: readonly string[]): LogError {
+  const more =
+    others.length === 0 ? "" : `, and records of ${others.length} more of its partitions`;
+  return new LogError("INVALID_ARGUMENT", `nothing was changed, because ${first}${more}`, {
+    hint: "--keep-all keeps them by turning retention off there; --accept-loss lets it delete them",
+  });
 }
 
 /** Gives the partitions their new names, and ids that no running log has. */
@@ -215,7 +232,7 @@ async function withNames(
   const { names } =
     encryptedNames.length > 0 ? await cluster.ask("PublishLog", request) : { names: [] };
 
-  return readers.map(({ name, removal: _, ...reader }) => ({
+  return readers.map(({ name, ...reader }) => ({
     ...reader,
     name: typeof name === "string" ? name : (names[encryptedNames.indexOf(name)] ?? ""),
   }));

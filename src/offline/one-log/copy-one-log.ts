@@ -15,7 +15,15 @@ import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import type { WireIncomingPartition } from "../../wire/messages/admin-messages.ts";
 import { allSegments } from "../../answers/segment-pages.ts";
 import { planTopic } from "../restore/restore-plan.ts";
-import { addLog, type AddedLog, type AddOptions, checkLog, outlineOf } from "./add-log.ts";
+import {
+  addLog,
+  type AddedLog,
+  type AddOptions,
+  checkLog,
+  type ListedReader,
+  outlineOf,
+} from "./add-log.ts";
+import { runningReaders } from "./readers.ts";
 import type { RunningCluster } from "./running-cluster.ts";
 import { digestOf } from "./shipment.ts";
 
@@ -40,9 +48,10 @@ interface Extent {
  */
 export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
   const { cluster, dryRun = false, keepAll = false, name, partitions } = options;
+  const { withoutReaders = false } = options;
   // So a repeated command accepts its own copy, but not once the original has more records.
   const tokenOf = (ends: readonly number[]): string =>
-    digestOf("copy", name, keepAll, partitions[0].id, ends);
+    digestOf("copy", name, keepAll, withoutReaders, partitions[0].id, ends);
 
   const extents: Extent[] = [];
   for (const partition of partitions) extents.push(await extentOf(cluster, partition));
@@ -53,15 +62,17 @@ export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
   });
   const totalBytes = extents.reduce((sum, { bytes }) => sum + bytes, 0);
   if (id === undefined) await requireRoom(options, totalBytes);
+
+  const notes: string[] = [];
   if (id !== undefined || dryRun) {
     const expected = extents.map(({ firstOffset, nextOffset }, at) => {
       return { name: partitionName(name, at), firstOffset, nextOffset, missing: [] };
     });
     const outcome = id === undefined ? "planned" : "unchanged";
-    return { outcome, id, partitions: expected, readers: [], notes: [] };
+    const readers = id === undefined ? await expectedReaders(options, notes) : [];
+    return { outcome, id, partitions: expected, readers, notes };
   }
 
-  const notes: string[] = [];
   const backup = await backUp(options, totalBytes, notes);
 
   options.onProgress?.({ step: "verifying" });
@@ -69,12 +80,18 @@ export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
   const { corruption } = planned.find((log) => log.corruption !== undefined) ?? {};
   if (corruption !== undefined) throw new FatalError("corruption", corruption);
 
+  // The retention of a busy log deletes records all the time, and its copy may do the same.
+  const goneTo: number[] = [];
+  for (const partition of partitions)
+    goneTo.push((await offsetsOf(cluster, partition)).firstOffset);
+
   const added = await addLog(options, {
     ...options,
     partitions: planned,
     token: tokenOf(planned.map(({ contents }) => contents.end.offset)),
     // Nobody runs the copy of such a reader, so it would keep its source's records for ever.
     keepsReaderOf: () => false,
+    goneTo,
     otherLogs: [],
   });
 
@@ -90,12 +107,40 @@ async function requireRoom({ fileSystem, folder }: BackupPlace, bytes: number): 
   throw new LogError("STORAGE_FULL", message, { hint: "choose another --temp-dir" });
 }
 
-async function extentOf(cluster: RunningCluster, { id }: NamedLog): Promise<Extent> {
+async function offsetsOf(
+  cluster: RunningCluster,
+  { id }: NamedLog,
+): Promise<Omit<Extent, "bytes">> {
   const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
   const { highWatermark, logStartOffset } = await cluster.ask("Offsets", request, id);
-  const { segments } = await allSegments((page) => cluster.ask("Segments", page, id));
-  const bytes = segments.reduce((sum, segment) => sum + segment.bytes, 0);
-  return { firstOffset: logStartOffset, nextOffset: highWatermark, bytes };
+  return { firstOffset: logStartOffset, nextOffset: highWatermark };
+}
+
+async function extentOf(cluster: RunningCluster, partition: NamedLog): Promise<Extent> {
+  const offsets = await offsetsOf(cluster, partition);
+  const { segments } = await allSegments((page) => cluster.ask("Segments", page, partition.id));
+  return { ...offsets, bytes: segments.reduce((sum, segment) => sum + segment.bytes, 0) };
+}
+
+/** Returns the readers that the original stores for itself, as its copy would have them. */
+async function expectedReaders(
+  { cluster, name, partitions, withoutReaders }: CopyOneOptions,
+  notes: string[],
+): Promise<readonly ListedReader[]> {
+  const state = withoutReaders === true ? "dropped" : "kept";
+  const readers: ListedReader[] = [];
+  for (const [at, log] of partitions.entries()) {
+    const source = partitionName(name, at);
+    for (const { sourceId: _, ...reader } of await runningReaders(
+      cluster,
+      [log],
+      [log.id],
+      notes,
+    )) {
+      readers.push({ ...reader, state, source, storedIn: source });
+    }
+  }
+  return readers;
 }
 
 /** Describes a partition well enough for the checks of the space and of the number of logs. */

@@ -1,8 +1,7 @@
-// This file finds the groups and queues that store their positions in one log and read another.
-// They name their source by its id, so they do not follow a restored or copied log.
+// This file finds the groups and queues that a restore or a copy concerns. One that is stored in
+// another log names its source by its id, so it does not follow the new log.
 import { LogError } from "../../common/errors.ts";
 import type { LogId, LogRef } from "../../common/log-id.ts";
-import type { Control } from "../../statemachine/control.ts";
 import { isGroup } from "../../statemachine/cursors.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import type { WireEncryptedName } from "../../wire/messages/admin-messages.ts";
@@ -23,29 +22,25 @@ export interface Reader {
 /** A reader as a backup has it. */
 export interface StoredReader extends Omit<Reader, "name"> {
   readonly name: string | WireEncryptedName;
-  readonly removal: Extract<Control, { control: "forget" | "deleteQueue" }>;
 }
 
-/** Returns the readers in a log's state that read another log. */
+/** Returns the readers in a log's state. */
 export function storedReaders(state: LogState, log: LogRef): readonly StoredReader[] {
   const { cipherId = log.id, name: storedIn } = log;
 
   const groups = state.cursors.all().flatMap((cursor): StoredReader | [] => {
-    const { encrypted, hash, id, next: offset, source: sourceId } = cursor;
-    if (!isGroup(cursor) || sourceId === undefined) return [];
+    const { encrypted, hash, next: offset, source: sourceId = log.id } = cursor;
+    if (!isGroup(cursor)) return [];
     const kind = cursor.kind === "group" ? "group" : "kafkaGroup";
     const name = encrypted ? { text: cursor.name, hash, cipherId } : cursor.name;
-    const removal = { control: "forget", id } as const;
-    return { kind, name, storedIn, sourceId, offset, byKey: false, removal };
+    return { kind, name, storedIn, sourceId, offset, byKey: false };
   });
 
-  const queues = state.queues.all().flatMap(({ definition, id, jobs, next }): StoredReader | [] => {
-    const { byKey, hash, name: text, source: sourceId } = definition;
-    if (sourceId === undefined) return [];
+  const queues = state.queues.all().map(({ definition, jobs, next }): StoredReader => {
+    const { byKey, hash, name: text, source: sourceId = log.id } = definition;
     const name = typeof text === "string" ? text : { text: text.sealed, hash, cipherId };
     const [{ offset } = { offset: next }] = jobs.values(0);
-    const removal = { control: "deleteQueue", id } as const;
-    return { kind: "queue", name, storedIn, sourceId, offset, byKey, removal };
+    return { kind: "queue", name, storedIn, sourceId, offset, byKey };
   });
 
   return [...groups, ...queues];
@@ -81,12 +76,11 @@ async function readersIn(cluster: RunningCluster, log: LogRef): Promise<readonly
 
   return [
     ...names.flatMap(({ kind, name = "", next: offset, source }): Reader | [] => {
-      if (!source || (kind !== "group" && kind !== "kafkaGroup")) return [];
-      return { kind, name, storedIn, sourceId: source.id, offset, byKey: false };
+      if (kind !== "group" && kind !== "kafkaGroup") return [];
+      return { kind, name, storedIn, sourceId: source?.id ?? log.id, offset, byKey: false };
     }),
-    ...queues.flatMap(({ byKey, hasSource, name = "", oldest: offset, source }): Reader | [] => {
-      if (!hasSource || !source) return [];
-      return { kind: "queue", name, storedIn, sourceId: source.id, offset, byKey };
+    ...queues.map(({ byKey, name = "", oldest: offset, source }): Reader => {
+      return { kind: "queue", name, storedIn, sourceId: source?.id ?? log.id, offset, byKey };
     }),
   ];
 }

@@ -34,7 +34,7 @@ export interface RestoredLog extends AddedLog {
  */
 export async function restoreOneLog(given: RestoreOneOptions): Promise<RestoredLog> {
   const options = { verified: new Map(), ...given, backups: ofLastCluster(given.backups) };
-  const { backups, cluster, keepAll = false, name } = options;
+  const { backups, cluster, keepAll = false, name, withoutReaders = false } = options;
   // The checks that need no plan come first, because the plan reads every file.
   await checkLog(cluster, outlineOf(checkTopicName(name))).catch(unlessTaken);
 
@@ -54,7 +54,7 @@ export async function restoreOneLog(given: RestoreOneOptions): Promise<RestoredL
   const added = await addLog(options, {
     ...options,
     partitions,
-    token: digestOf("restore", name, keepAll, ends),
+    token: digestOf("restore", name, keepAll, withoutReaders, ends),
     // The default logs of all clusters have the same id.
     keepsReaderOf: (source: LogId) => isOwn || source !== DEFAULT_LOG.id,
     otherLogs: namedLogsOf(backups),

@@ -34,11 +34,11 @@ export function digestOf(...values: readonly unknown[]): string {
 
 /**
  * @param plan the partitions under their new names
- * @param removals for each partition, the entries that remove the readers which it does not keep
+ * @param changes for each partition, the entries that remove what is only true of the original
  */
 export function shipmentOf(
   plan: RestorePlan,
-  removals: readonly (readonly Control[])[],
+  changes: readonly (readonly Control[])[],
   { keepAll, name, running, token, voters }: Destination,
 ): Shipment {
   const versions = plan.logs.map(({ state }) => state.clusterVersion);
@@ -53,7 +53,7 @@ export function shipmentOf(
 
     const preferred = roundRobinVoter(crc32(name) + at, voters);
     const entries = [
-      ...(removals[at] ?? []).map(controlEntry),
+      ...(changes[at] ?? []).map(controlEntry),
       ...addedEntries(plan, log, cluster, preferred, running),
     ];
 

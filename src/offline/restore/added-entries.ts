@@ -177,15 +177,8 @@ export function settingsWarnings({ logs }: RestorePlan): readonly string[] {
   return [...new Set(topics)].map(differentSettingsWarning);
 }
 
-/**
- * Returns a warning for each log with records that retention will delete soon.
- * @param when ends the sentence "the nodes delete them"
- */
-export function retentionWarnings(
-  { logs }: RestorePlan,
-  wallMs: number,
-  when = "soon after the start; restore with --keep-all to keep them",
-): readonly string[] {
+/** Returns a warning for each log with records that retention will delete soon after the start. */
+export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readonly string[] {
   return logs.flatMap(({ contents, name, settings, state }) => {
     const { activeBytes, end, manifest, segments } = contents;
     const inForce = logsOfTopic(logs, name).length > 1 ? settings : state.settings;
@@ -206,7 +199,8 @@ export function retentionWarnings(
     if (bytes === 0 || end.offset === state.logStartOffset) return [];
     return (
       `${sizeText(bytes)} of the log ${name} are older than retention.ms ` +
-      `(${ageText(retentionMs)}): the nodes delete them ${when}`
+      `(${ageText(retentionMs)}): the nodes delete them soon after the start; ` +
+      "restore with --keep-all to keep them"
     );
   });
 }

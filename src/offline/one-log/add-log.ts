@@ -175,7 +175,7 @@ export async function addLog(options: AddOptions, original: Original): Promise<A
 function refusedLoss([first = "", ...others]: readonly string[]): LogError {
   const more =
     others.length === 0 ? "" : `, and records of ${others.length} more of its partitions`;
-  return new LogError("INVALID_ARGUMENT", `nothing was changed, because ${first}${more}`, {
+  return new LogError("INVALID_ARGUMENT", `${first}${more}, so nothing was changed`, {
     hint: "--keep-all keeps them by turning retention off there; --accept-loss lets it delete them",
   });
 }

@@ -82,8 +82,9 @@ export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
 
   // The retention of a busy log deletes records all the time, and its copy may do the same.
   const goneTo: number[] = [];
-  for (const partition of partitions)
+  for (const partition of partitions) {
     goneTo.push((await offsetsOf(cluster, partition)).firstOffset);
+  }
 
   const added = await addLog(options, {
     ...options,

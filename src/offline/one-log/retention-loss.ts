@@ -28,7 +28,7 @@ export function retentionLosses(
     const last = expiredIn(log, settings, wallMs).at(-1);
     if (last === undefined || last.segment.nextOffset <= from) return [];
     const offsets = `the offsets ${from} to ${last.segment.nextOffset - 1}`;
-    return `${last.why} deletes ${offsets} of the log ${log.name} at once`;
+    return `${last.why} deletes ${offsets} of the new log ${log.name} at once`;
   });
 }
 

@@ -53,10 +53,10 @@ describe("a copy", () => {
       { kind: "group", name: "audit", offset: 3, state, storedIn: log, source: log },
     ];
 
-    expect((await cluster.copy("orders", "a", true)).readers).toMatchObject(reader("kept", "a"));
+    const planned = await cluster.copy("orders", "a", { dryRun: true });
+    expect(planned.readers).toMatchObject(reader("kept", "a"));
     expect((await cluster.copy("orders", "a")).readers).toMatchObject(reader("kept", "a"));
-    await cluster.backUp();
-    const bare = await cluster.restore("orders", "b", { withoutReaders: true });
+    const bare = await cluster.copy("orders", "b", { withoutReaders: true });
     expect(bare.readers).toMatchObject(reader("dropped", "b"));
 
     const groupsOf = async (name: string) => cluster.groupsOf((await cluster.partitions(name))[0]);
@@ -98,7 +98,7 @@ describe("a new log whose records retention would delete at once", () => {
     expect(await laterStartOf(cluster, "kept")).toBe(0);
     const last = (await laterStartOf(cluster, "cut")) - 1;
     expect(notes).toEqual([
-      `retention.bytes deletes the offsets 0 to ${last} of the log cut at once`,
+      `retention.bytes deletes the offsets 0 to ${last} of the new log cut at once`,
     ]);
   });
 
@@ -123,6 +123,8 @@ describe("a new log whose records retention would delete at once", () => {
     const { notes } = await cluster.restore("orders", "old", { to, acceptLoss: true });
 
     const last = (await laterStartOf(cluster, "old")) - 1;
-    expect(notes).toEqual([`retention.ms deletes the offsets 0 to ${last} of the log old at once`]);
+    expect(notes).toEqual([
+      `retention.ms deletes the offsets 0 to ${last} of the new log old at once`,
+    ]);
   });
 });

@@ -52,6 +52,8 @@ const STATE: Readonly<Record<keyof StateImage, Rule>> = {
 const CURSORS: Readonly<Record<CursorKind, Rule<[Cursor]>>> = {
   // Its sequence says which records the log has, and the new log has them too.
   producer: "taken",
+  // The same holds for an `Idempotency-Key`, whose request may be repeated after a restore.
+  request: "taken",
   // A Kafka client counts for each topic's name, so it begins at 0 in the new log.
   kafkaProducer: forget,
   group: (heir, group) => (heir.keepsReaderOf(group.source) ? [] : forget(heir, group)),

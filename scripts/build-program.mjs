@@ -14,8 +14,17 @@ const folder = join(root, "dist/bin");
  */
 const PROGRAM = "dist/cli/run-process.js";
 const NOTICE = "// LICENSES.txt has the licenses of the bundled packages.";
-/** These are bundled. All other packages stay outside, so that a user can update them. */
-const BUNDLED = ["hysnappy", "lru-cache", "string-width", "unbash", "yaml", "yargs"];
+/** Most commands load these, so they are bundled. All other packages stay outside. */
+const BUNDLED = [
+  "@grpc/grpc-js",
+  "hysnappy",
+  "lru-cache",
+  "protobufjs",
+  "string-width",
+  "unbash",
+  "yaml",
+  "yargs",
+];
 const manifest = JSON.parse(await readFile(join(root, "package.json"), "utf8"));
 const packages = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
 
@@ -56,7 +65,7 @@ const onlyCommands = (commands) => ({
 
 /**
  * Tables and the help of yargs use `string-width`, whose Unicode tables are slow to load.
- * This loads them only for a text that is not plain ASCII.
+ * This loads them only for a text with more than ASCII and the narrow symbols of the tables.
  * @type {import("esbuild").Plugin}
  */
 const lazyStringWidth = {
@@ -70,7 +79,7 @@ const lazyStringWidth = {
     bundler.onLoad({ filter: /./, namespace: "lazy-width" }, ({ pluginData }) => ({
       resolveDir: pluginData,
       contents: `export default (text, options) =>
-        typeof text === "string" && /^[ -~]*$/.test(text)
+        typeof text === "string" && /^[ -~●○✕◌–…]*$/.test(text)
           ? text.length
           : require("string-width").default(text, options);`,
     }));
@@ -110,6 +119,8 @@ async function buildBundle(name, commands) {
     format: "cjs",
     outExtension: { ".js": ".cjs" },
     define: { "import.meta.url": "bundleUrl" },
+    // The launcher runs a bundle as a script, which has no `import()`.
+    supported: { "dynamic-import": false },
     banner: {
       js: `${NOTICE}\n"use strict";\nconst bundleUrl = require("node:url").pathToFileURL(__filename).href;`,
     },

@@ -26,7 +26,7 @@ describe("the bundles", () => {
     const files = entries.flatMap(filesOf);
     expect(
       files.filter(
-        (file) => code.includes(`import("./${file}")`) || !code.includes(`// dist/cli/${file}`),
+        (file) => code.includes(`require("./${file}")`) || !code.includes(`// dist/cli/${file}`),
       ),
     ).toEqual([]);
   });

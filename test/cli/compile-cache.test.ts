@@ -1,8 +1,10 @@
-import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { cacheFolderIn } from "../../src/cli/compile-cache.ts";
+import { packagePath } from "../../src/server/package-files.ts";
 
 let modules = "";
 beforeEach(() => {
@@ -32,5 +34,54 @@ describe("the folder of the compile cache", () => {
     writeFileSync(join(modules, ".cache"), "");
     expect(cacheFolderIn(modules)).toBeUndefined();
     expect(cacheFolderIn(join(modules, "missing"))).toBeUndefined();
+  });
+});
+
+describe("a bundle's cache", () => {
+  const cache = () => join(modules, ".cache/balsa/b.cjs-status");
+  const write = (text: string) =>
+    writeFileSync(join(modules, "b.cjs"), `module.exports = () => "${text}";`);
+
+  function run(exitCode = 0): string {
+    const input = `const { loadBundle } = require(process.argv[2]);
+      console.log(loadBundle(process.argv[3] + "/b.cjs", ["status"], process.argv[3])());
+      process.exitCode = ${exitCode};`;
+    const args = ["-", packagePath("dist/cli/compile-cache.js"), modules];
+    const { stderr, stdout } = spawnSync(process.execPath, args, {
+      input,
+      encoding: "utf8",
+      env: {},
+    });
+    return (stdout + stderr).trim();
+  }
+
+  it("is written by the first run that succeeds, and then only read", () => {
+    write("one");
+    run(1);
+    expect(statSync(cache(), { throwIfNoEntry: false })).toBeUndefined();
+
+    run();
+    const { mtimeMs } = statSync(cache());
+    expect([run(), statSync(cache()).mtimeMs]).toEqual(["one", mtimeMs]);
+  });
+
+  it("is ignored for another source of the same length", () => {
+    write("one");
+    run();
+    write("two");
+    expect(run()).toBe("two");
+  });
+
+  it("is ignored and replaced if it is corrupt or cut", () => {
+    write("one");
+    run();
+    const corrupt = Buffer.from(readFileSync(cache(), "latin1").replace("one", "bad"), "latin1");
+    expect(corrupt.includes("bad")).toBe(true);
+
+    for (const bytes of [corrupt, corrupt.subarray(0, 2)]) {
+      writeFileSync(cache(), bytes);
+      expect(run()).toBe("one");
+      expect(readFileSync(cache()).includes("one")).toBe(true);
+    }
   });
 });

@@ -158,7 +158,8 @@ async function loadSdk() {
     const { Upload } = await import("@aws-sdk/lib-storage");
     return { sdk, Upload };
   } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw cause;
+    // A bundle loads the packages with `require`, whose code lacks the prefix `ERR_`.
+    if (!(cause as NodeJS.ErrnoException).code?.endsWith("MODULE_NOT_FOUND")) throw cause;
     throw new FatalError(
       "config",
       "remote.storage.location: the S3 protocol needs two packages that are not installed; " +

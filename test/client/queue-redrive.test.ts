@@ -87,7 +87,7 @@ describe("admin.redriveQueue", () => {
     await admin.redriveQueue("billing", { from: { offset: 1 } });
     expect(await values("orders")).toEqual(["first", "second"]);
     await client.logs.delete("dead");
-    expect(await admin.redriveQueue("billing")).toMatchObject({ redriven: 0, missingLogs: 1 });
+    await expect(admin.redriveQueue("billing")).rejects.toThrow("log of dead letters is deleted");
   });
 
   it("replaces a newer value in a compacted log only with `overwrite`", async () => {

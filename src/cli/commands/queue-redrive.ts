@@ -23,6 +23,7 @@ export const redrive = defineCommand({
   positionals: { queue: { required: true, describe: "Name of the queue" } },
   flags: {
     from: { describe: "Skip the letters before this offset or @time, also in later runs" },
+    "dead-letters": { describe: "A restored log that replaces the deleted log of the letters" },
     "dry-run": { type: "boolean", describe: "Only count the letters" },
     yes: { alias: "y", type: "boolean", describe: "Do not ask" },
     ...logFlags,
@@ -32,23 +33,28 @@ export const redrive = defineCommand({
     ["queue redrive send --from @2026-01-31T12:00:00Z", "only those of the latest outage"],
   ],
   async run(args) {
-    const { dryRun, queue: name } = args;
+    const { deadLetters, dryRun, queue: name } = args;
     const from = args.from === undefined ? undefined : parseFrom("--from", args.from);
     await withLog(args, async (log, client) => {
       const queue = await log.admin.describeQueue(name, { maxJobs: 1 });
       const source = queue.source ?? log.name;
 
-      let result = await log.admin.redriveQueue(name, { from, dryRun: true });
+      let result = await log.admin.redriveQueue(name, { from, deadLetters, dryRun: true });
       const effects = result.redriven === 0 ? [] : await otherReaders(client, log, queue, args);
       if (result.overwrites) effects.push(overwritingText(source));
       for (const effect of effects) say(`warning: ${effect}`);
 
-      if (!dryRun && result.redriven > 0) {
+      // Even without a letter to send, the queue is to remember a restored log.
+      if (!dryRun && (result.redriven > 0 || deadLetters !== undefined)) {
         const question = `append ${pluralize(result.redriven, "job")} to the log ${source}?`;
         if (effects.length > 0 && !args.yes) {
           await confirm(question, "nothing was sent back", "--yes sends without a question");
         }
-        result = await log.admin.redriveQueue(name, { from, overwrite: result.overwrites });
+        result = await log.admin.redriveQueue(name, {
+          from,
+          deadLetters,
+          overwrite: result.overwrites,
+        });
       }
 
       const { missingLogs, redriven, skipped } = result;
@@ -58,8 +64,9 @@ export const redrive = defineCommand({
         (skipped === 0 ? "" : `; skipped ${pluralize(skipped, "earlier letter")}`);
       await printObject(args.writeOut, { queue: name, dryRun, ...result }, text);
 
-      if (missingLogs > 0) {
-        say(`warning: left out ${pluralize(missingLogs, "deleted or hidden log")} of dead letters`);
+      if (missingLogs > 0 && deadLetters === undefined) {
+        const logs = pluralize(missingLogs, "deleted or hidden log");
+        say(`warning: left out ${logs} of dead letters; --dead-letters names a restored one`);
       }
       for (const advice of adviceOn(queue)) {
         say(withLogFlag(`balsa: queue ${printable(name)}: ${advice}`, givenLog(args)));

@@ -3,11 +3,11 @@
 // them with their offsets as sequence numbers, and the source log stores that producer's last
 // sequence number. A consumer group could track the progress too, but between two calls of
 // `redriveQueue` it would look like a lagging consumer.
-import { createHash } from "node:crypto";
 import { invalid, LogError } from "../../common/errors.ts";
 import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
+import { formerLettersName, hashOfParts, redriveName } from "../../common/redrive-names.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
 import { exactName } from "../../common/partition-name.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
@@ -21,6 +21,7 @@ import {
   callCluster,
   type CallOptions,
   type ClientContext,
+  logIdOf,
   openScope,
   withOutcome,
 } from "../connection/calls.ts";
@@ -36,6 +37,8 @@ import { TailIterator } from "../reading/tail.ts";
 export interface RedriveOptions extends CallOptions {
   /** Skips the dead letters before this position in their log. Later calls skip them too. */
   readonly from?: From | undefined;
+  /** The name of a restored log, which takes the place of the queue's deleted dead-letter log. */
+  readonly deadLetters?: string | undefined;
   /** Counts the dead letters, and appends nothing. */
   readonly dryRun?: boolean | undefined;
   /** Allows a compacted log of jobs, in which each letter replaces the newest record of its key. */
@@ -44,6 +47,7 @@ export interface RedriveOptions extends CallOptions {
 
 const REDRIVE_OPTIONS: Names<RedriveOptions> = {
   from: FROM_NAMES,
+  deadLetters: true,
   dryRun: "boolean",
   overwrite: "boolean",
   ...CALL_OPTIONS,
@@ -74,6 +78,16 @@ interface DeadLetterLog {
    * sequence number. Undefined unless an earlier call of `redriveQueue` has used that producer.
    */
   readonly earlier: WireName | undefined;
+  /** True if a caller has said that this log takes the place of the deleted ones. */
+  readonly isRestored: boolean;
+  /** The producers of the deleted logs, until this one has progress of its own. */
+  readonly ofDeleted: readonly WireName[];
+  /** Returns the end of the letters that name another log, of which the source is a copy. */
+  readonly formerEnd: (log: string) => number;
+}
+
+interface FoundLogs extends Pick<RedriveResult, "missingLogs"> {
+  readonly logs: readonly DeadLetterLog[];
 }
 
 /** Returns the named producers of a log, as confirmed by a majority. */
@@ -108,7 +122,7 @@ export class Redrive {
   readonly #context: ClientContext;
   readonly #source: ClientContext;
   readonly #name: string;
-  readonly #logIds: readonly string[];
+  readonly #queue: QueueInfo;
   readonly #options: RedriveOptions;
   readonly #call: CallOptions;
   /**
@@ -116,6 +130,7 @@ export class Redrive {
    * write the same dead letter twice.
    */
   readonly #seen = new Set<string>();
+  #skipped = 0;
   /** True once a letter may have been appended to the source. */
   #hasSent = false;
   /** Whether the source is compacted. Undefined until there is a letter to send. */
@@ -133,16 +148,14 @@ export class Redrive {
     this.#context = context;
     this.#source = source === undefined ? context : context.forLog(source);
     this.#name = name;
-    this.#logIds = queue.deadLetterLogIds;
+    this.#queue = queue;
     this.#options = options;
     this.#call = { signal: options.signal, timeoutMs: options.timeoutMs };
   }
 
   async run(askNames: AskNames): Promise<RedriveResult> {
-    const logs = await this.#findLogs(await askNames(this.#source, this.#call));
-
-    let skipped = 0;
-    for (const log of logs) skipped += await this.#skipOld(log);
+    const { logs, missingLogs } = await this.#findLogs(await askNames(this.#source, this.#call));
+    for (const log of logs) await this.#skipOld(log);
 
     let redriven = 0;
     try {
@@ -152,16 +165,18 @@ export class Redrive {
       throw withOutcome(error, this.#hasSent && isTransient(error));
     }
 
-    const missingLogs = this.#logIds.length - logs.length;
-    return { redriven, skipped, missingLogs, overwrites: this.#overwrites ?? false };
+    return { redriven, skipped: this.#skipped, missingLogs, overwrites: this.#overwrites ?? false };
   }
 
   /**
    * Finds the queue's dead-letter logs, and the range to send from each. The ranges are fixed
    * before the first append, so that a job which fails again is not sent twice in one call.
    */
-  async #findLogs(names: NamesResponse): Promise<readonly DeadLetterLog[]> {
+  async #findLogs(names: NamesResponse): Promise<FoundLogs> {
     const { forLog } = this.#context;
+    const { deadLetters } = this.#options;
+    const named =
+      deadLetters === undefined ? undefined : await logIdOf(forLog(deadLetters), this.#call);
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
     const { logs } = await callCluster(
       forLog(DEFAULT_LOG_NAME),
@@ -171,32 +186,60 @@ export class Redrive {
       this.#call,
     );
 
-    const found: DeadLetterLog[] = [];
-    for (const { id, name } of logs.filter((log) => this.#logIds.includes(log.id))) {
-      const context = forLog(exactName(name), idIfNamed(id));
-      const producerName = `redrive-${hashOf([id, this.#name])}`;
-      const earlier = producerIn(names, producerName);
+    const { deadLetterLogIds: used, totals } = this.#queue;
+    const missing = used.filter((id) => !logs.some((log) => log.id === id));
+    const progressOf = (id: string) => producerIn(names, redriveName(id, this.#name));
 
+    const found: DeadLetterLog[] = [];
+    for (const { id, name } of logs) {
+      // The call that names a restored log opens its producer, so that later calls need no name.
+      const earlier = progressOf(id);
+      const wasNamed = earlier !== undefined && (earlier.next === 0 || !used.includes(id));
+      const isRestored = id === named || (wasNamed && missing.length > 0);
+      if (!isRestored && !used.includes(id)) continue;
+
+      const context = forLog(exactName(name), idIfNamed(id));
       const from = await startOffset(context, this.#options.from ?? "start", this.#call);
       const end = await startOffset(context, "end", this.#call);
       const first = Math.min(Math.max(from, earlier?.next ?? 0), end);
-      found.push({ context, first, end, producerName, earlier });
+
+      const producerName = redriveName(id, this.#name);
+      const ofDeleted = earlier?.next ? [] : missing.flatMap((one) => progressOf(one) ?? []);
+      const formerEnd = formerEndsIn(names, isRestored ? [id, ...missing] : [id]);
+      found.push({ context, first, end, producerName, earlier, isRestored, ofDeleted, formerEnd });
     }
 
-    return found;
+    const isNewestMissing = missing.some((id) => id === used.at(-1));
+    if (isNewestMissing && totals.deadLetters > 0 && !found.some((log) => log.isRestored)) {
+      throw this.#missingError();
+    }
+    return { logs: found, missingLogs: missing.length };
   }
 
-  async #skipOld(log: DeadLetterLog): Promise<number> {
+  async #skipOld(log: DeadLetterLog): Promise<void> {
     const { next = 0, usedTimestamp = 0 } = log.earlier ?? {};
     const reusesOffset = ({ offset, timestamp }: LogRecord): boolean =>
       offset < next && timestamp > usedTimestamp;
     if (next > log.end) throw this.#rewoundError(log, usedTimestamp);
-    let count = 0;
     for await (const letters of this.#letters(log, 0, log.first)) {
       if (letters.some(reusesOffset)) throw this.#rewoundError(log, usedTimestamp);
-      count += letters.length;
+      this.#skipped += letters.length;
     }
-    return count;
+  }
+
+  /**
+   * Leaves out the letters that were sent from the log of which this one is restored. Only the
+   * caller knows whether it is, because another log can have such offsets and times too.
+   */
+  #unsent(log: DeadLetterLog, letters: readonly LogRecord[]): readonly LogRecord[] {
+    if (!log.isRestored && this.#options.from !== undefined) return letters;
+
+    const unsent = letters.filter(({ offset, timestamp }) =>
+      log.ofDeleted.every(({ next, usedTimestamp }) => offset >= next || timestamp > usedTimestamp),
+    );
+    if (unsent.length < letters.length && !log.isRestored) throw this.#maybeSentError(log);
+    this.#skipped += letters.length - unsent.length;
+    return unsent;
   }
 
   async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
@@ -217,7 +260,8 @@ export class Redrive {
 
     let sourceMs: number | undefined;
     let count = 0;
-    for await (const letters of this.#letters(log, log.first, log.end)) {
+    for await (const found of this.#letters(log, log.first, log.end)) {
+      const letters = this.#unsent(log, found);
       if (letters.length === 0) continue;
       this.#overwrites ??= await this.#checkOverwriting();
 
@@ -229,6 +273,8 @@ export class Redrive {
       }
     }
 
+    const isUnknown = log.isRestored && log.earlier === undefined && sourceMs === undefined;
+    if (isUnknown && this.#options.dryRun !== true) await askSourceMs();
     return count;
   }
 
@@ -270,7 +316,7 @@ export class Redrive {
 
   /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
   async *#letters(
-    { context }: DeadLetterLog,
+    { context, formerEnd }: DeadLetterLog,
     first: number,
     to: number,
   ): AsyncGenerator<LogRecord[]> {
@@ -287,22 +333,49 @@ export class Redrive {
         if (timeoutMs) step.limit(context.scheduler, timeoutMs);
         const { done, value } = await within(step.signal, batches.next());
         if (done === true) break;
-        yield value.filter((record) => this.#isFirstLetter(record));
+        yield value.filter((record) => this.#isFirstLetter(record, formerEnd));
       }
     } finally {
       await batches.return();
     }
   }
 
-  #isFirstLetter({ headers, key, value }: LogRecord): boolean {
+  #isFirstLetter(
+    { headers, key, offset, value }: LogRecord,
+    formerEnd: DeadLetterLog["formerEnd"],
+  ): boolean {
     if (headers.get("balsa-queue") !== this.#name) return false;
-    if (headers.get("balsa-log") !== this.#source.binding.name) return false;
+    const log = String(headers.get("balsa-log"));
+    if (log !== this.#source.binding.name && offset >= formerEnd(log)) return false;
+
     // A job is identified by its offset, key and value. The offset alone is not enough, because
     // offsets are reused after a log is restored from a backup, or deleted and created again.
-    const job = hashOf([headers.get("balsa-offset") ?? "", key ?? "", value ?? ""]);
+    const job = hashOfParts([headers.get("balsa-offset") ?? "", key ?? "", value ?? ""]);
     if (this.#seen.has(job)) return false;
     this.#seen.add(job);
     return true;
+  }
+
+  #missingError(): LogError {
+    const message = "the queue's log of dead letters is deleted, or you have no right to it";
+    const hint =
+      "if it was restored, " +
+      `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters NAME\` ` +
+      "(deadLetters in a program) sends the letters from the new log";
+    const error = new LogError("INVALID_ARGUMENT", message, { hint });
+    return errorAbout(this.#context.binding.nameInHints, error);
+  }
+
+  #maybeSentError({ context }: DeadLetterLog): LogError {
+    const { name } = context.binding;
+    const queue = nameInCommand(this.#name);
+    const message = `${name} has dead letters that may have been sent back from a deleted log`;
+    const hint =
+      "if it was restored from that log, " +
+      `\`balsa queue redrive ${queue} --dead-letters=${name}\` skips them; ` +
+      `otherwise \`balsa queue redrive ${queue} --from start\` sends them`;
+    const error = new LogError("INVALID_ARGUMENT", message, { hint });
+    return errorAbout(this.#context.binding.nameInHints, error);
   }
 
   #rewoundError({ context, producerName }: DeadLetterLog, usedTimestamp: number): LogError {
@@ -345,10 +418,15 @@ function producerIn({ names }: NamesResponse, name: string): WireName | undefine
   return names.find((one) => one.kind === "producer" && one.name === name);
 }
 
-function hashOf(parts: readonly (string | Uint8Array)[]): string {
-  const hash = createHash("sha256");
-  for (const part of parts) hash.update(`${part.length}:`).update(part);
-  return hash.digest("hex").slice(0, 24);
+/** Returns `formerEnd` for a log of letters that has had these ids. */
+function formerEndsIn(names: NamesResponse, ids: readonly string[]): DeadLetterLog["formerEnd"] {
+  const ends = new Map<string, number>();
+  return (log) => {
+    const marks = () => ids.map((id) => producerIn(names, formerLettersName(id, log))?.next ?? 0);
+    const end = ends.get(log) ?? Math.max(...marks());
+    ends.set(log, end);
+    return end;
+  };
 }
 
 function hiddenSource(): LogError {

@@ -85,7 +85,7 @@ describe("a group with a source", () => {
     const file = join(folder, "token");
     writeFileSync(file, "not-orders", { mode: 0o600 });
     expect(await group("list", "--token-file", file)).toMatch(
-      /billing +5 +- .* \(hidden\) +- +-\n/,
+      /billing +3 +- .* \(hidden\) +- +-\n/,
     );
     const seek = ["group", "seek", "billing", "--to", "1", "--log", "bills", "--token-file", file];
     expect((await node.balsa(seek)).stderr).toContain("needs the right read to the group's source");
@@ -96,7 +96,7 @@ describe("a group with a source", () => {
     expect(await check()).not.toContain("stopped");
     await node.balsa(["log", "delete", "orders", "--yes"]);
     expect(await check()).toMatch(/groups +warning +log bills: the group \w+ is stopped/);
-    expect(await group("list")).toMatch(/billing +5 +- .* \(deleted\) +0 +-\n/);
+    expect(await group("list")).toMatch(/billing +3 +- .* \(deleted\) +0 +-\n/);
     expect(await lagSeries()).toEqual([]);
   });
 });

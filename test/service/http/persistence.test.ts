@@ -1,4 +1,3 @@
-import type { Socket } from "node:net";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it, vi } from "vitest";
 import { MAX_UPLOAD_BYTES } from "../../../src/service/http/capacity.ts";

@@ -151,8 +151,10 @@ describe("the stall of a group", () => {
   it("counts only new records for a live Kafka consumer that has never committed", async () => {
     const { cluster, gauges, member: kafka, replica, wait } = await started();
     const live = async () => {
-      for (let beat = 0; beat < 5; beat++)
-        await wait(3000).then(() => cluster.result(kafka.heartbeat()));
+      for (let beat = 0; beat < 5; beat++) {
+        await wait(3000);
+        await cluster.result(kafka.heartbeat());
+      }
     };
     await wait(1000);
     await cluster.result(kafka.join());

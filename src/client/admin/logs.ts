@@ -112,13 +112,9 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       } catch (thrown) {
         const { code, hint, message } = LogError.from(thrown);
         if (code === "PERMISSION_DENIED" && options.ifNotExists === true) {
-          throw new LogError(
-            code,
-            `the log ${name} does not exist, and may not be created: ${message}`,
-            {
-              hint: `create it with the right admin:${name}; any right to it is enough from then on`,
-            },
-          );
+          throw new LogError(code, `the log ${name} does not exist; to create it: ${message}`, {
+            hint: `create it with the right admin:${name}; afterwards any right to it is enough`,
+          });
         }
         if (code !== "LOG_EXISTS") throw thrown;
         // This call did not create the log: the node would have recognized an earlier attempt by

@@ -2,7 +2,7 @@
 // (docs/internals/logs.md#a-log-that-begins-with-files).
 import { LogError } from "../../common/errors.ts";
 import type { LogId, LogRef } from "../../common/log-id.ts";
-import { partitionName } from "../../common/partition-name.ts";
+import { partitionName, partitionsOf } from "../../common/partition-name.ts";
 import { LogState } from "../../statemachine/log-state.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import type { WireIncomingLog } from "../../wire/messages/admin-messages.ts";
@@ -161,15 +161,40 @@ export async function addLog(options: AddOptions, original: Original): Promise<A
   );
   const behind = await readersBehind(cluster, original, plan, shipment.log, running, notes);
 
-  const isSent = earlier === undefined && !dryRun;
-  const id = isSent ? await publish(options, original, shipment, notes) : earlier;
-  return {
-    outcome: earlier === undefined ? (dryRun ? "planned" : "added") : "unchanged",
-    id,
-    partitions: plan.logs.map(extentOf),
-    readers: [...inside, ...behind],
-    notes,
-  };
+  const readers = [...inside, ...behind];
+  const planned = plan.logs.map(extentOf);
+  if (earlier !== undefined) {
+    // The readers that the new log has kept may have moved or been deleted since.
+    const left = readers.filter(({ state }) => state !== "kept");
+    const present = await presentPartitions(cluster, name, planned);
+    return { outcome: "unchanged", id: earlier, partitions: present, readers: left, notes };
+  }
+
+  const id = dryRun ? undefined : await publish(options, original, shipment, notes);
+  return { outcome: dryRun ? "planned" : "added", id, partitions: planned, readers, notes };
+}
+
+/** Returns the partitions of a log as they are now, with what its plan says is missing. */
+export async function presentPartitions(
+  cluster: RunningCluster,
+  name: string,
+  planned: readonly AddedPartition[] = [],
+): Promise<readonly AddedPartition[]> {
+  const present: AddedPartition[] = [];
+  for (const [at, log] of partitionsOf(await runningLogs(cluster), name).entries()) {
+    const missing = planned[at]?.missing ?? [];
+    present.push({ name: log.name, ...(await offsetsOf(cluster, log)), missing });
+  }
+  return present;
+}
+
+export async function offsetsOf(
+  cluster: RunningCluster,
+  { id }: LogRef,
+): Promise<Pick<AddedPartition, "firstOffset" | "nextOffset">> {
+  const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+  const { highWatermark, logStartOffset } = await cluster.ask("Offsets", request, id);
+  return { firstOffset: logStartOffset, nextOffset: highWatermark };
 }
 
 function refusedLoss([first = "", ...others]: readonly string[]): LogError {

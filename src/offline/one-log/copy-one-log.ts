@@ -21,7 +21,9 @@ import {
   type AddOptions,
   checkLog,
   type ListedReader,
+  offsetsOf,
   outlineOf,
+  presentPartitions,
 } from "./add-log.ts";
 import { runningReaders } from "./readers.ts";
 import type { RunningCluster } from "./running-cluster.ts";
@@ -60,17 +62,21 @@ export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
     ...outline,
     partitions: extents.map(outlineOfPartition),
   });
+  if (id !== undefined) {
+    const present = await presentPartitions(cluster, name);
+    return { outcome: "unchanged", id, partitions: present, readers: [], notes: [] };
+  }
+
   const totalBytes = extents.reduce((sum, { bytes }) => sum + bytes, 0);
-  if (id === undefined) await requireRoom(options, totalBytes);
+  await requireRoom(options, totalBytes);
 
   const notes: string[] = [];
-  if (id !== undefined || dryRun) {
+  if (dryRun) {
     const expected = extents.map(({ firstOffset, nextOffset }, at) => {
       return { name: partitionName(name, at), firstOffset, nextOffset, missing: [] };
     });
-    const outcome = id === undefined ? "planned" : "unchanged";
-    const readers = id === undefined ? await expectedReaders(options, notes) : [];
-    return { outcome, id, partitions: expected, readers, notes };
+    const readers = await expectedReaders(options, notes);
+    return { outcome: "planned", id, partitions: expected, readers, notes };
   }
 
   const backup = await backUp(options, totalBytes, notes);
@@ -106,15 +112,6 @@ async function requireRoom({ fileSystem, folder }: BackupPlace, bytes: number): 
   if (freeBytes >= bytes) return;
   const message = `${folder} has ${sizeText(freeBytes)} free, and the log has ${sizeText(bytes)}`;
   throw new LogError("STORAGE_FULL", message, { hint: "choose another --temp-dir" });
-}
-
-async function offsetsOf(
-  cluster: RunningCluster,
-  { id }: NamedLog,
-): Promise<Omit<Extent, "bytes">> {
-  const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;
-  const { highWatermark, logStartOffset } = await cluster.ask("Offsets", request, id);
-  return { firstOffset: logStartOffset, nextOffset: highWatermark };
 }
 
 async function extentOf(cluster: RunningCluster, partition: NamedLog): Promise<Extent> {

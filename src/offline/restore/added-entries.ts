@@ -179,7 +179,9 @@ export function settingsWarnings({ logs }: RestorePlan): readonly string[] {
 
 /** Returns a warning for each log with records that retention will delete soon after the start. */
 export function retentionWarnings({ logs }: RestorePlan, wallMs: number): readonly string[] {
-  return logs.flatMap(({ contents, name, settings, state }) => {
+  return logs.flatMap(({ contents, hasStateMachine, name, settings, state }) => {
+    if (hasStateMachine === true) return [];
+
     const { activeBytes, end, manifest, segments } = contents;
     const inForce = logsOfTopic(logs, name).length > 1 ? settings : state.settings;
     const { retentionMs = Number.POSITIVE_INFINITY } = inForce ?? {};

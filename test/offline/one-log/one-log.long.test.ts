@@ -257,6 +257,21 @@ describe("a copy", () => {
     await cluster.on(orders).fill(1);
     expect(await refusalOf(cluster.copy("orders", "test"))).toMatch(/^LOG_EXISTS/);
   });
+
+  it.each(["copy", "restore"] as const)("is shown as it is now by a repeated %s", async (how) => {
+    const cluster = await OneLogCluster.founded(12, { nodes: 1 });
+    await cluster.topic("orders", [2]);
+    await cluster.backUp();
+    await cluster[how]("orders", "test");
+    const [test] = await cluster.partitions("test");
+    await cluster.on(test).fill(3);
+    await cluster.result((await cluster.leaderOf(test)).replica().maintenance.trim(Offset(1)));
+
+    expect(await cluster[how]("orders", "test")).toMatchObject({
+      outcome: "unchanged",
+      partitions: [{ name: "test", firstOffset: 1, nextOffset: 5 }],
+    });
+  });
 });
 
 describe("readers that store their positions in another log than they read", () => {

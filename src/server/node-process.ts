@@ -152,8 +152,7 @@ export async function runNode(
   };
 
   try {
-    await folder.reach(dataDirectory, hideDataFromGit);
-    await folder.reach(dataDirectory, markDataDirectory);
+    await folder.reach(dataDirectory, labelDirectory);
     await addDiskSize(metrics, dataDirectory);
     lostFiles.start(logger);
     held?.release();
@@ -177,6 +176,12 @@ async function remotePorts(
   if (!remoteStorage) return {};
   const remoteStore = await openRemoteStore(remoteStorage, ownsProcess, fileSystem);
   return { remoteStore, place: await placeOf(node) };
+}
+
+/** Call it once the node has accepted the directory, because a refused one stays unchanged. */
+async function labelDirectory(path: string): Promise<void> {
+  await hideDataFromGit(path);
+  await markDataDirectory(path);
 }
 
 async function holdDataDirectory(path: string): Promise<HeldFolder> {

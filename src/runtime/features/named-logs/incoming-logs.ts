@@ -89,8 +89,9 @@ export class IncomingLogs implements IncomingApi {
       );
       const at = (step: string) =>
         outdated.filter((key) => this.#directories.steps.get(key) === step);
-      if (at("completing").length > 0)
+      if (at("completing").length > 0) {
         return partitions.map(() => ({ key: "", step: "completing" }));
+      }
       await this.#waiting.release(at("staged"));
 
       await this.#named.createList();

@@ -257,12 +257,13 @@ export class KafkaConnection implements KafkaSession, Holder {
 
     const passTurn = (): void => {
       if (this.#turn === request) this.#turn = undefined;
-      arrival?.end();
       this.#proceed();
     };
 
     const answered = (answer: Uint8Array | undefined): void => {
       ended();
+      // The request is kept until now, beside the batch that was made of it.
+      arrival?.end();
       request.isAnswered = true;
       request.answer = answer;
       hold((answer?.length ?? 0) - request.bytes);

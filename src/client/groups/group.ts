@@ -337,8 +337,9 @@ export class LogGroup<V> implements GroupConsumer<V> {
     if (this.#turn === undefined) return undefined;
     const { generation, refused: refusal, tail } = this.#turn;
     const done = Math.max(finishedIn(this.#turn), this.#committed ?? 0);
-    if ((tail.position ?? 0) > done || refusal !== undefined)
+    if ((tail.position ?? 0) > done || refusal !== undefined) {
       this.#beginTurn(generation, done, this.#turn);
+    }
     return this.#turn;
   }
 

@@ -50,7 +50,7 @@ describe("`restore --as` and `log copy`", () => {
     expect(await succeed("tail --log test@1 -o start -e -f %o:%v,")).toBe("0:apple,1:pear,2:plum,");
   });
 
-  it("say which readers come along, with names that stay text, and can leave them out", async () => {
+  it("list the readers that come along as text, and can leave them out", async () => {
     const cluster = await newCluster();
     const succeed = async (line: string, ...words: string[]): Promise<string> => {
       const { code, stderr, stdout } = await cluster.balsa([...line.split(" "), ...words]);

@@ -1,10 +1,24 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import type { NamedLog } from "../../../src/common/log-id.ts";
+import type { RunningCluster } from "../../../src/offline/one-log/running-cluster.ts";
+import type { WireIncomingLog } from "../../../src/wire/messages/admin-messages.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { OneLogCluster } from "./one-log-cluster.ts";
 
-// Release 0.12.0 gave a copy all producers of its original.
-vi.mock("../../../src/offline/one-log/inheritance.ts", () => ({ inherit: () => [] }));
+/** Returns a connection that sends no entry which forgets a producer, like release 0.12.0. */
+function connectAsEarlier(cluster: OneLogCluster): RunningCluster {
+  const running = cluster.connect();
+  const call = running.call.bind(running);
+  running.call = (node, name, request, logId) => {
+    const { log } = request as { log?: WireIncomingLog };
+    const partitions = log?.partitions.map(({ entries, ...partition }) => ({
+      ...partition,
+      entries: entries.filter(({ payload }) => !Buffer.from(payload).includes("forget")),
+    }));
+    return call(node, name, log ? { ...request, log: { ...log, partitions } } : request, logId);
+  };
+  return running;
+}
 
 /** Appends the first batch of the Kafka producer 7, as the Kafka port does. */
 async function produceFirst(cluster: OneLogCluster, log: NamedLog): Promise<unknown> {
@@ -24,7 +38,7 @@ describe("a copy that has the Kafka producers of its original", () => {
     const cluster = await OneLogCluster.founded(1);
     const [orders] = await cluster.topic("orders", [0]);
     await produceFirst(cluster, orders);
-    await cluster.copy("orders", "test");
+    await cluster.copy("orders", "test", { cluster: connectAsEarlier(cluster) });
     const [copy] = await cluster.partitions("test");
 
     expect(await produceFirst(cluster, copy)).toMatchObject({ offset: 1 });

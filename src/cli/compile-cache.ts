@@ -29,7 +29,8 @@ export function loadBundle(
 
   // The build writes only ASCII, and the wrapper keeps the numbers of the lines.
   const source = fs.readFileSync(path);
-  const text = `(function (module, require, __filename, __dirname) {${source.toString("latin1")}\n})`;
+  const code = source.toString("latin1");
+  const text = `(function (module, require, __filename, __dirname) {${code}\n})`;
   const sourceCrc = crc32(source);
   const file = join(folder, `${basename(path)}-${cacheName(words)}`);
   const script = new Script(text, { filename: path, cachedData: readCache(file, sourceCrc) });
@@ -37,7 +38,7 @@ export function loadBundle(
   if (script.cachedDataRejected !== false) {
     const save = (): void => writeCache(file, sourceCrc, script);
     // A command that has failed has left out most of its code.
-    process.once("exit", (code) => code === 0 && save());
+    process.once("exit", (status) => status === 0 && save());
     setTimeout(save, WARM_MS).unref();
   }
 

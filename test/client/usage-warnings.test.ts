@@ -386,7 +386,8 @@ describe("An unknown option", () => {
     const { client, cluster } = await start(true);
     await cluster.append({ key: "k", value: "v" });
     const odd = js({ odd: 1 });
-    const [producer, view, group] = [client.producer(), client.view(), client.group("g")];
+    const [producer, view] = [client.producer(), client.view()];
+    const group = client.group("g", { autoCommit: true });
     const commit = await first(group);
 
     const calls: Record<string, () => unknown> = {

@@ -37,12 +37,13 @@ export function mayRestart({
   argv,
   env,
   execArgv,
+  platform,
   send,
   versions,
-}: Pick<NodeJS.Process, "argv" | "env" | "execArgv" | "send" | "versions">): boolean {
+}: Pick<NodeJS.Process, "argv" | "env" | "execArgv" | "platform" | "send" | "versions">): boolean {
   const options = (env["NODE_OPTIONS"] ?? "").replace(FAILPOINT_SHIM, "").trim();
   if (execArgv.length > 0 || options !== "" || send !== undefined) return false;
-  if ("bun" in versions || "deno" in versions) return false;
+  if (platform === "win32" || "bun" in versions || "deno" in versions) return false;
   return ![...argv, ...Object.values(env)].some((text) => /\/fd\/\d/.test(text ?? ""));
 }
 

@@ -7,6 +7,7 @@ const plain = {
   argv: ["node", "balsa", "start"],
   env: {},
   execArgv: [],
+  platform: process.platform,
   versions: process.versions,
 };
 const GIB = 2 ** 30;
@@ -45,6 +46,7 @@ describe("A node's process is replaced", () => {
     { execArgv: ["--inspect"] },
     { env: { NODE_OPTIONS: "--max-old-space-size=100" } },
     { send: () => true },
+    { platform: "win32" as const },
     { argv: ["node", "balsa", "start", "--config", "/dev/fd/3"] },
     { env: { BALSA_CONFIG: "/proc/self/fd/3" } },
   ])("not with %j", (given) => expect(mayRestart({ ...plain, ...given })).toBe(false));

@@ -5,8 +5,10 @@ import type { RequestKind } from "./headers.ts";
 const MAX_READS = 256;
 /** The bytes of their bodies that all appends may hold before a large one is refused. */
 export const MAX_UPLOAD_BYTES = 32 << 20;
-/** The limit on a body that is held whole. Two of them fit at once. */
+/** The limit on a body that is held whole. */
 export const MAX_WHOLE_BODY_BYTES = 16 << 20;
+/** Large bodies that are held whole leave this much, or two slow senders could stop all others. */
+const SPARED_BYTES = 8 << 20;
 /** An append holds about one batch at a time, however long its body is. */
 const MAX_HELD_BY_ONE = 1 << 20;
 /** The number of connections limits what such appends hold, so they are never refused for it. */
@@ -57,8 +59,9 @@ export class Capacity {
     const hold = (bytes: number, mayRefuse = true): void => {
       const added = bytes - held;
       if (added <= 0 || isReleased) return;
-      if (mayRefuse && bytes > SMALL_BYTES && this.#heldBytes + added > MAX_UPLOAD_BYTES) {
-        throw this.#refusal(`holds ${MAX_UPLOAD_BYTES >> 20} MiB of appends already`);
+      const limitBytes = MAX_UPLOAD_BYTES - (bytes > MAX_HELD_BY_ONE ? SPARED_BYTES : 0);
+      if (mayRefuse && bytes > SMALL_BYTES && this.#heldBytes + added > limitBytes) {
+        throw this.#refusal(`would hold more than ${limitBytes >> 20} MiB of appends`);
       }
       held += added;
       this.#heldBytes += added;

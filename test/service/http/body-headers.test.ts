@@ -71,7 +71,7 @@ describe("A body with a digest", () => {
     expect([caller.statuses, stored().length]).toEqual([[status], status === 200 ? 2 : 0]);
   });
 
-  it("counts with all its bytes, and is refused above a limit", async () => {
+  it("counts with all its bytes, but leaves room for other appends", async () => {
     const { post, send } = await serve();
     const announce = (bytes: number) =>
       send(

@@ -1,4 +1,4 @@
-import { isAscii, isUtf8 } from "node:buffer";
+import { isUtf8 } from "node:buffer";
 import { invalid } from "../../common/errors.ts";
 import type { Decoder } from "../../common/text-decoder.ts";
 import { withHead } from "../../input/input-encoding.ts";
@@ -25,6 +25,19 @@ export function decoderOfCharset(charset = "utf-8"): Decoder | undefined {
   }
 }
 
+/** Whether the text is converted by {@link lineFromLatin1} instead of {@link fromCharset}. */
+export function isLatin1(decoder: Decoder): boolean {
+  return decoder.encoding === "windows-1252";
+}
+
+/**
+ * Converts a line to UTF-8, unless it is UTF-8 already. Some clients declare Latin-1 for all text,
+ * and real Latin-1 is hardly ever valid UTF-8. A chunk may end within a letter, but a line cannot.
+ */
+export function lineFromLatin1(line: Buffer, decoder: Decoder): Buffer {
+  return isUtf8(line) ? line : Buffer.from(decoder.decode(line));
+}
+
 /**
  * Converts text to UTF-8. A byte order mark overrules the charset, as it does in browsers.
  * @throws LogError INVALID_ARGUMENT
@@ -43,15 +56,12 @@ export async function* fromCharset(
 
 /** Converts the next chunk. A call without a chunk ends the text. */
 function converted(decoder: Decoder, chunk?: Buffer): Buffer {
-  const hint = "correct the charset in Content-Type";
-  // Some clients declare Latin-1 for all text. Every byte is valid in it, so nothing would fail.
-  if (decoder.encoding === "windows-1252" && chunk && !isAscii(chunk) && isUtf8(chunk)) {
-    throw invalid("the body is UTF-8, but its Content-Type says Latin-1", hint);
-  }
-
   try {
     return Buffer.from(decoder.decode(chunk, { stream: chunk !== undefined }));
   } catch {
-    throw invalid(`the body is not valid ${decoder.encoding}`, hint);
+    throw invalid(
+      `the body is not valid ${decoder.encoding}`,
+      "correct the charset in Content-Type",
+    );
   }
 }

@@ -21,7 +21,7 @@ import { batchRecordOf } from "../../wire/records/record-lines.ts";
 import { LineSplitter } from "../../input/line-splitter.ts";
 import { beginsArrayOfObjects, ObjectSplitter } from "../../input/object-splitter.ts";
 import type { ServiceContext } from "../context.ts";
-import { decoderOfCharset, fromCharset } from "./charset.ts";
+import { decoderOfCharset, fromCharset, isLatin1, lineFromLatin1 } from "./charset.ts";
 import { HttpError, LINES_TYPE, mediaTypeIn } from "./headers.ts";
 import {
   idempotencyKeyIn,
@@ -254,7 +254,8 @@ export class Upload {
    */
   async append(body: AsyncIterable<Buffer>, hasFullBatch: () => void): Promise<void> {
     const isText = this.#json !== undefined || this.#splitter instanceof TextLines;
-    const unicode = this.#charset === undefined ? body : fromCharset(body, this.#charset);
+    const charset = this.#charset;
+    const unicode = charset === undefined || isLatin1(charset) ? body : fromCharset(body, charset);
     for await (const chunk of isText ? asUtf8(unicode) : body) {
       for (const line of this.#splitter.split(chunk)) {
         if (!this.#take(line)) continue;
@@ -377,7 +378,9 @@ export class Upload {
       return input && withRunAt(batchRecordOf(input), this.#runAtMs);
     }
 
-    return withRunAt({ key: this.#key, value: line, headers: [] }, this.#runAtMs);
+    const charset = this.#charset;
+    const value = charset !== undefined && isLatin1(charset) ? lineFromLatin1(line, charset) : line;
+    return withRunAt({ key: this.#key, value, headers: [] }, this.#runAtMs);
   }
 
   /** Sends the gathered records. The batches of a large request end where segments do. */

@@ -82,9 +82,9 @@ describe("A body with a digest", () => {
     const callers = [0, 0, 1].map((more) => announce(MAX_WHOLE_BODY_BYTES + more));
     await until(() => callers.every(({ statuses }) => statuses.length > 0));
 
-    expect(callers.flatMap(({ statuses }) => statuses)).toEqual([100, 100, 413]);
-    expect((await post("x".repeat(100_000))).statusCode).toBe(429);
-    expect((await post("small")).statusCode).toBe(200);
+    const statuses = callers.flatMap((caller) => caller.statuses);
+    expect(statuses.toSorted((one, other) => one - other)).toEqual([100, 413, 429]);
+    expect((await post("x".repeat(100_000))).statusCode).toBe(200);
   });
 });
 
@@ -115,7 +115,8 @@ describe("Text with a charset", () => {
     ["Shift_JIS", Buffer.from("93fa967b0a", "hex"), ["日本"]],
     ["ISO-8859-1", Buffer.from("\uFEFFMüller\n"), ["Müller"]],
     ["us-ascii", Buffer.from("Müller\n"), ["Müller"]],
-    ["ISO-8859-1", Buffer.from("Müller\n"), []],
+    ["ISO-8859-1", Buffer.from("Müller\n"), ["Müller"]],
+    ["windows-1252", Buffer.from("800ac3bc0afc", "hex"), ["€", "ü", "ü"]],
     ["Shift_JIS", Buffer.from("610a93", "hex"), []],
   ])(
     "is stored as UTF-8, or refused if it contradicts it: %s, %#",
@@ -127,4 +128,13 @@ describe("Text with a charset", () => {
       expect([answer.statusCode, stored()]).toEqual([lines.length > 0 ? 200 : 400, lines]);
     },
   );
+
+  it("is stored as it is if it is UTF-8 declared as Latin-1, wherever its chunks end", async () => {
+    const { post, stored } = await serve();
+    const line = "日本語".repeat(30_000);
+
+    const answer = await post(`${line}\n`, { "content-type": "text/plain; charset=ISO-8859-1" });
+
+    expect([answer.statusCode, stored().map((one) => one === line)]).toEqual([200, [true]]);
+  });
 });

@@ -107,6 +107,21 @@ describe("A group's work", () => {
     await expect(group.work(() => undefined)).rejects.toThrow("no");
   });
 
+  it("finishes all records before an undecodable one, because the hint seeks past it", async () => {
+    await using setting = await start(noKeys(10));
+    const decode = (bytes: Uint8Array) => {
+      const value = codec.decode(bytes);
+      if (value === "8") throw new Error("no");
+      return value;
+    };
+
+    const group = setting.join({ codec: { ...codec, decode } });
+    const working = group.work(() => setting.cluster.sleep(100), { concurrency: 2 });
+
+    await expect(working).rejects.toMatchObject({ hint: expect.stringContaining("--to 9") });
+    expect(await setting.position()).toBe(8);
+  });
+
   it("repeats nothing after a stop, and can be run again", async () => {
     await using setting = await start(upTo(100).map((at) => (at < 5 ? "hot" : null)));
     const group = setting.join();
@@ -152,7 +167,7 @@ describe("A group's work", () => {
       { concurrency: 4 },
     );
     await cluster.sleep(2000);
-    for (const node of ["n1", "n2"]) await cluster.kill(node);
+    for (const node of ["n1", "n2"]) cluster.kill(node);
     await cluster.sleep(100_000);
     for (const node of ["n1", "n2"]) await cluster.restart(node);
     await cluster.until(() => group.committed === 60);

@@ -76,6 +76,8 @@ export class GroupWork<V, Item extends Processed<V>> {
           await pool.add(this.#task(turn, item));
         }
       } catch (thrown) {
+        // The error may advise a seek past its record, so all earlier records are finished first.
+        await pool.ended();
         await this.#waitOrFail(thrown);
       }
       await pool.ended();

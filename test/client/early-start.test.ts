@@ -53,6 +53,28 @@ describe.each(READERS)("The start of %s", (_name, reader, first) => {
   });
 });
 
+describe("A search for the last records of a rare key", () => {
+  const options = { from: { last: 1 }, keyPrefix: "rare", codec };
+
+  it.each<[string, (log: Log) => AsyncIterable<{ value: string | null }>]>([
+    ["tail", (log) => log.tail(options)],
+    ["group", (log) => log.group("g", { ...options, autoCommit: true })],
+  ])("by a %s delays appends only until the end is known", async (_name, readerOf) => {
+    const { cluster, order, orders } = await startRig({ nodes: 1 });
+    await order([{ key: "rare", value: "old" }]);
+    for (let at = 0; at < 60; at++) await order(["x".repeat(300_000)]);
+
+    const startMs = cluster.nowMs;
+    await firstOf(orders.tail({ ...options, to: "end" }));
+    const searchedMs = cluster.nowMs;
+    const reader = readerOf(orders);
+    await order([{ key: "rare", value: "new" }]);
+
+    expect(cluster.nowMs - searchedMs).toBeLessThan((searchedMs - startMs) / 2);
+    expect(await firstOf(reader)).toBe("old");
+  });
+});
+
 describe("A tail from the end", () => {
   it("gets the result that a group of the same client appends", async () => {
     const { cluster, caller, orders } = await startFaultRig();

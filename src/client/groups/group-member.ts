@@ -2,12 +2,13 @@ import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LEASE_MS } from "../../common/limits.ts";
 import { Scope, within } from "../../common/scope.ts";
 import type { GroupOpened } from "../../wire/messages/log-messages.ts";
+import { confirmedNames } from "../admin/names.ts";
 import { LeaderLivenessCheck } from "../producer/append-stream.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import { MemberStream } from "./member-stream.ts";
 import type { From, KeyFilter } from "../reading/read-options.ts";
 import { dependsOnEnd, EarlyStart } from "../reading/early-start.ts";
-import { startOffset } from "../reading/positions.ts";
+import { type SearchOptions, startOffset } from "../reading/positions.ts";
 import { Retries, SETTLED_MS } from "../connection/retries.ts";
 
 export interface MemberSettings {
@@ -55,7 +56,7 @@ export class GroupMember {
 
     const { from = "start", keys, source } = settings;
     if (dependsOnEnd(from)) {
-      const find = (signal: AbortSignal) => startOffset(source, from, { signal }, keys);
+      const find = (search: SearchOptions) => startOffset(source, from, search, keys);
       this.#earlyStart = new EarlyStart(source, find);
     }
   }
@@ -128,10 +129,7 @@ export class GroupMember {
   async #serve(address: string, retries: Retries, left: AbortSignal): Promise<LogError> {
     const { from = "start", keys, leaseMs = DEFAULT_LEASE_MS, name, source } = this.#settings;
     const sourceId = source === this.#context ? undefined : await logIdOf(source, { signal: left });
-    const earlyStart = this.#earlyStart;
-    this.#earlyStart = undefined;
-    this.#first ??= await (earlyStart?.take(left) ??
-      startOffset(source, from, { signal: left }, keys));
+    this.#first ??= await this.#firstOffset(left);
     const channel = await this.#context.binding.channel(address, left);
     source.binding.requireOnePartition();
     left.throwIfAborted();
@@ -159,6 +157,25 @@ export class GroupMember {
     const reason = await stream.ended;
     left.removeEventListener("abort", leave);
     return reason;
+  }
+
+  async #firstOffset(signal: AbortSignal): Promise<number> {
+    const { from = "start", keys, name, source } = this.#settings;
+    const earlyStart = this.#earlyStart;
+    this.#earlyStart = undefined;
+    if (earlyStart !== undefined) return await earlyStart.take(signal);
+
+    try {
+      return await startOffset(source, from, { signal }, keys);
+    } catch (thrown) {
+      if (LogError.from(thrown).code !== "INVALID_ARGUMENT") throw thrown;
+
+      // An existing group ignores `from`, which a restore may have left beyond the end.
+      const { names } = await confirmedNames(this.#context, { signal });
+      const group = names.find((one) => one.kind === "group" && one.name === name);
+      if (group === undefined) throw thrown;
+      return group.next;
+    }
   }
 
   #activated(stream: MemberStream, opened: GroupOpened): void {

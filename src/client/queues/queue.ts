@@ -14,7 +14,7 @@ import {
   type WorkOptions,
 } from "./queue-options.ts";
 import { dependsOnEnd, EarlyStart } from "../reading/early-start.ts";
-import { startOffset } from "../reading/positions.ts";
+import { type SearchOptions, startOffset } from "../reading/positions.ts";
 import { Worker, type WorkerSettings } from "./worker.ts";
 
 /** A work queue. Each record of a log is a job, which the leader gives to one of the workers. */
@@ -108,7 +108,7 @@ export class LogQueue<V> implements Queue<V> {
 
     const { from = "start" } = options;
     if (dependsOnEnd(from)) {
-      const find = (signal: AbortSignal) => startOffset(this.#source, from, { signal });
+      const find = (search: SearchOptions) => startOffset(this.#source, from, search);
       this.#earlyStart = new EarlyStart(this.#source, find);
     }
   }
@@ -176,6 +176,9 @@ export class LogQueue<V> implements Queue<V> {
   async #firstOffset(signal: AbortSignal): Promise<number | undefined> {
     const { from = "start" } = this.#options;
     if (from === "start") return undefined;
+    // The leader checks the offset, because only it knows whether the queue is new.
+    if (typeof from === "object" && "offset" in from) return from.offset;
+
     const earlyStart = this.#earlyStart;
     this.#earlyStart = undefined;
     return earlyStart?.take(signal) ?? startOffset(this.#source, from, { signal });

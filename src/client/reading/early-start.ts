@@ -4,6 +4,7 @@
 import type { LogError } from "../../common/errors.ts";
 import { Scope } from "../../common/scope.ts";
 import type { ClientContext } from "../connection/calls.ts";
+import type { SearchOptions } from "./positions.ts";
 import { lastRecordsIn, type TailOptions } from "./read-options.ts";
 
 /** Whether an append changes the offset that `from` means. */
@@ -19,14 +20,18 @@ export class EarlyStart<T> {
   /** @param stops signals that cancel the search */
   constructor(
     { binding: { name }, pendingStarts }: ClientContext,
-    find: (signal: AbortSignal) => Promise<T>,
+    find: (options: SearchOptions) => Promise<T>,
     ...stops: readonly (AbortSignal | undefined)[]
   ) {
     for (const signal of stops) this.#scope.follow(signal);
-    this.#found = find(this.#scope.signal);
-
-    const ended = Promise.allSettled([this.#found, pendingStarts.get(name)]).then(() => {
+    const endIsKnown = Promise.withResolvers<void>();
+    this.#found = find({ signal: this.#scope.signal, onEnd: endIsKnown.resolve });
+    void Promise.allSettled([this.#found]).then(() => {
       this.#scope[Symbol.dispose]();
+      endIsKnown.resolve();
+    });
+
+    const ended = Promise.all([endIsKnown.promise, pendingStarts.get(name)]).then(() => {
       if (pendingStarts.get(name) === ended) pendingStarts.delete(name);
     });
     pendingStarts.set(name, ended);

@@ -12,6 +12,14 @@ import { type From, type KeyFilter, timeOf } from "./read-options.ts";
 /** Asks a node for the start and end of the log, and for what `more` adds. */
 type AskOffsets = (more: Partial<OffsetsRequest>) => Promise<OffsetsResponse>;
 
+export interface SearchOptions extends CallOptions {
+  /**
+   * Called when later appends cannot change the last records any more. The search for them may
+   * still have to read the whole log.
+   */
+  readonly onEnd?: (() => void) | undefined;
+}
+
 /**
  * How far a start time may be ahead of the local clock before it is refused as being in the future.
  * The tolerance is needed because the clocks of clients and nodes differ.
@@ -28,7 +36,7 @@ const MAX_AHEAD_MS = 60_000;
 export async function startOffset(
   context: ClientContext,
   from: From,
-  options?: CallOptions,
+  options?: SearchOptions,
   keys?: KeyFilter,
 ): Promise<number> {
   const ask: AskOffsets = async (more) => {
@@ -57,7 +65,7 @@ export async function startOffset(
       throw errorAbout(context.binding.nameInHints, beyondEnd(from.offset, highWatermark, hint));
     }
   }
-  return offsetOf(from, ask, keys);
+  return offsetOf(from, ask, keys, options?.onEnd);
 }
 
 /** @throws LogError INVALID_ARGUMENT if an offset far beyond the log's end is a Unix time */
@@ -78,10 +86,15 @@ export function hasRecordAt({ highWatermark, offsetAtTimestamp }: OffsetsRespons
   return (offsetAtTimestamp ?? highWatermark) < highWatermark;
 }
 
-export async function offsetOf(from: From, ask: AskOffsets, keys?: KeyFilter): Promise<number> {
+export async function offsetOf(
+  from: From,
+  ask: AskOffsets,
+  keys?: KeyFilter,
+  onEnd?: SearchOptions["onEnd"],
+): Promise<number> {
   if (typeof from === "object" && "offset" in from) return from.offset;
   if (typeof from === "object" && "last" in from) {
-    return (await findLast(from.last, undefined, ask, keys)).start;
+    return (await findLast(from.last, undefined, ask, keys, onEnd)).start;
   }
 
   const answer = await ask({ atTimestamp: timeOf(from) });
@@ -101,6 +114,7 @@ export async function findLast(
   to: number | undefined,
   ask: AskOffsets,
   keys: KeyFilter | undefined,
+  onEnd: SearchOptions["onEnd"],
 ): Promise<{ readonly start: number; readonly end: number }> {
   const limit = Math.min(to ?? Infinity, MAX_RECEIVED_NUMBER);
   let logEnd: number | undefined;
@@ -115,6 +129,7 @@ export async function findLast(
       ...(logEnd !== undefined && { minHighWatermark: beforeOffset }),
     });
     logEnd ??= answer.highWatermark;
+    onEnd?.();
 
     const found = answer.lastRecords ?? answer.lastOfKey;
     if (found) return { ...found, logStartOffset: answer.logStartOffset };

@@ -16,7 +16,13 @@ import { firstPage } from "./first-page.ts";
 import { interruptible } from "./interruptible.ts";
 import { inOwnContext } from "../own-context.ts";
 import { messageBatches } from "./message-batches.ts";
-import { findLast, hasRecordAt, offsetOf, refuseTimeAsOffset } from "./positions.ts";
+import {
+  findLast,
+  hasRecordAt,
+  offsetOf,
+  refuseTimeAsOffset,
+  type SearchOptions,
+} from "./positions.ts";
 import {
   callCluster,
   type CallOptions,
@@ -174,7 +180,7 @@ export class TailIterator<V> implements Tail<V> {
       options.consistency === "local" ? "CONSISTENCY_LOCAL" : "CONSISTENCY_LINEARIZABLE";
 
     if (this.#startsAtCall) {
-      const find = (signal: AbortSignal) => this.#lookUp({ signal });
+      const find = (search: SearchOptions) => this.#lookUp(search);
       this.#earlyStart = new EarlyStart(
         context,
         find,
@@ -682,7 +688,7 @@ export class TailIterator<V> implements Tail<V> {
    * key saves a round trip by trying offset 0. The end `"end"` comes with the first message, so
    * that no trim or compaction can pass it before the node reads.
    */
-  async #lookUp(options: CallOptions): Promise<void> {
+  async #lookUp(options: SearchOptions): Promise<void> {
     const { from = "start", needsDeletions, to } = this.#options;
     const ask = (more: Partial<OffsetsRequest>) => this.#offsets(options, more);
     const last = lastRecordsIn(from);
@@ -695,7 +701,7 @@ export class TailIterator<V> implements Tail<V> {
     else if (this.#endMs !== undefined) this.#end = await this.#endAt(this.#endMs, options);
 
     if (last === undefined || this.#position !== undefined) return;
-    const { end, start } = await findLast(last, this.#end, ask, this.#keys);
+    const { end, start } = await findLast(last, this.#end, ask, this.#keys, options.onEnd);
     this.#position = start;
     if (to === "end") this.#end = end;
   }

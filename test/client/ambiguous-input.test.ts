@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { asCopy, plainOr } from "../../src/client/record.ts";
-import { type Codec, codecs, GiveUp } from "../../src/index.ts";
+import { type Codec, codecs, GiveUp, type QueueOptions } from "../../src/index.ts";
 import { JsonRecords } from "../../src/input/json-records.ts";
 import { readFromIn } from "../../src/wire/read-from.ts";
 import { startRig } from "./queue-rig.ts";
@@ -76,9 +76,30 @@ describe("A position", () => {
     await expect(orders.admin.seekGroup("g", from, { create: true })).rejects.toThrow(cause);
     await expect(orders.group("g").seek(from)).rejects.toThrow(cause);
     await expect(firstOf(orders.group("g", { from, autoCommit: true }))).rejects.toThrow(cause);
-    await expect(orders.queue("q", { from }).work(() => undefined)).rejects.toThrow(cause);
+    await expect(orders.queue("q", { from }).work(() => undefined)).rejects.toThrow(
+      "cannot begin at offset 3",
+    );
 
     expect(await orders.admin.seekGroup("g", { offset: 2 }, { create: true })).toBe(2);
+  });
+
+  it("beyond the end is ignored by a group or a queue that exists", async () => {
+    const { order, orders } = await startRig({ nodes: 1 });
+    const firstJob = async (options: QueueOptions) => {
+      await using queue = orders.queue("q", options);
+      return await new Promise((resolve, reject) => void queue.work(resolve).catch(reject));
+    };
+    await order(["a"]);
+    await firstJob({});
+    await orders.admin.seekGroup("g", "end", { create: true });
+    await order(["b"]);
+    const from = { offset: 3 };
+
+    const group = orders.group("g", { from, autoCommit: true });
+    expect(await Promise.allSettled([firstOf(group), firstJob({ from })])).toMatchObject([
+      { value: { offset: 1 } },
+      { value: { offset: 1 } },
+    ]);
   });
 
   it("of a tail may be beyond the end, unless it is a Unix time", async () => {
@@ -113,13 +134,14 @@ describe("A string as a result", () => {
     expect(await bills.read(0, 5, { codec })).toMatchObject([{ value: "12345" }]);
   });
 
-  it("fails a job with JSON", async () => {
-    const { cluster, failures, order, start, values } = await startRig({ nodes: 1 });
+  it("fails a job with JSON, and does not repeat its effects", async () => {
+    const { cluster, failures, order, runs, start, values } = await startRig({ nodes: 1 });
     await order(['"12345"']);
 
     start(({ value }) => [{ value }], {}, { codec });
-    await cluster.until(() => failures.length > 0);
+    await cluster.sleep(60_000);
 
+    expect(runs).toHaveLength(1);
     expect(String(failures[0]?.error)).toContain(cause);
     expect(await values("bills")).toEqual([]);
   });

@@ -6,7 +6,7 @@ import type { ClientContext } from "../connection/calls.ts";
 import type { DeadLetters } from "./dead-letters.ts";
 import { resultsIn } from "../handler-results.ts";
 import { DecodedJob, type HeldJob, type Job } from "./job.ts";
-import { GiveUp, verdictOf } from "./job-verdicts.ts";
+import { GiveUp, givingUp, verdictOf } from "./job-verdicts.ts";
 import { inOwnContext } from "../own-context.ts";
 import type { WorkOptions } from "./queue-options.ts";
 import { type Codec, codecs, encodeInputs, plainOr } from "../record.ts";
@@ -111,7 +111,10 @@ export class JobRunner<V> {
       return encodeInputs(results, this.#resultCodec);
     } catch (cause) {
       const error = LogError.from(cause);
-      throw copyError(error, { message: `the results cannot be stored: ${error.message}`, cause });
+      const message = `the results cannot be stored: ${error.message}`;
+      const refusal = copyError(error, { message, cause });
+      // Another attempt may have smaller results, but an invalid record would come again.
+      throw error.code === "INVALID_ARGUMENT" ? givingUp(refusal) : refusal;
     }
   }
 

@@ -43,6 +43,12 @@ export class GiveUp extends Error {
   }
 }
 
+/** Makes `error` fail its job for good, as a GiveUp does. */
+export function givingUp<E extends Error>(error: E): E {
+  mark(error, { giveUp: true });
+  return error;
+}
+
 /** Returns what a RetryLater or a GiveUp asks for, and undefined for any other value. */
 export function verdictOf(value: unknown): Verdict | undefined {
   if (typeof value !== "object" || value === null) return undefined;

@@ -82,6 +82,8 @@ interface DeadLetterLog {
   readonly isRestored: boolean;
   /** The producers of the deleted logs, until this one has progress of its own. */
   readonly ofDeleted: readonly WireName[];
+  /** Likewise those of the logs that still exist, if the caller has named this one beside them. */
+  readonly ofPresent: readonly WireName[];
   /** Returns the end of the letters that name another log, of which the source is a copy. */
   readonly formerEnd: (log: string) => number;
 }
@@ -188,6 +190,7 @@ export class Redrive {
 
     const { deadLetterLogIds: used, totals } = this.#queue;
     const missing = used.filter((id) => !logs.some((log) => log.id === id));
+    const present = used.filter((id) => !missing.includes(id));
     const progressOf = (id: string) => producerIn(names, redriveName(id, this.#name));
 
     const found: DeadLetterLog[] = [];
@@ -204,9 +207,14 @@ export class Redrive {
       const first = Math.min(Math.max(from, earlier?.next ?? 0), end);
 
       const producerName = redriveName(id, this.#name);
-      const ofDeleted = earlier?.next ? [] : missing.flatMap((one) => progressOf(one) ?? []);
+      const progressIn = (ids: readonly string[]) =>
+        earlier?.next ? [] : ids.flatMap((one) => progressOf(one) ?? []);
+      const others = {
+        ofDeleted: progressIn(missing),
+        ofPresent: progressIn(used.includes(id) ? [] : present),
+      };
       const formerEnd = formerEndsIn(names, isRestored ? [id, ...missing] : [id]);
-      found.push({ context, first, end, producerName, earlier, isRestored, ofDeleted, formerEnd });
+      found.push({ context, first, end, producerName, earlier, isRestored, ...others, formerEnd });
     }
 
     const isNewestMissing = missing.some((id) => id === used.at(-1));
@@ -234,10 +242,15 @@ export class Redrive {
   #unsent(log: DeadLetterLog, letters: readonly LogRecord[]): readonly LogRecord[] {
     if (!log.isRestored && this.#options.from !== undefined) return letters;
 
-    const unsent = letters.filter(({ offset, timestamp }) =>
-      log.ofDeleted.every(({ next, usedTimestamp }) => offset >= next || timestamp > usedTimestamp),
-    );
+    const unsent = letters.filter((letter) => !log.ofDeleted.some((by) => hasPassed(by, letter)));
     if (unsent.length < letters.length && !log.isRestored) throw this.#maybeSentError(log);
+
+    // The present log has lost these letters, either before or after they were sent.
+    const passed = log.ofPresent.find((by) => unsent.some((letter) => hasPassed(by, letter)));
+    if (passed !== undefined && this.#options.from === undefined) {
+      throw this.#passedError(log, passed);
+    }
+
     this.#skipped += letters.length - unsent.length;
     return unsent;
   }
@@ -378,6 +391,16 @@ export class Redrive {
     return errorAbout(this.#context.binding.nameInHints, error);
   }
 
+  #passedError({ context }: DeadLetterLog, { next }: WireName): LogError {
+    const { name } = context.binding;
+    const message = `${name} has dead letters that may have been sent back from its original`;
+    const hint =
+      `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters=${name} ` +
+      `--from ${next}\` skips them; an earlier --from sends them`;
+    const error = new LogError("INVALID_ARGUMENT", message, { hint });
+    return errorAbout(this.#context.binding.nameInHints, error);
+  }
+
   #rewoundError({ context, producerName }: DeadLetterLog, usedTimestamp: number): LogError {
     const message =
       `the log ${context.binding.name} has lost dead letters that were sent back, ` +
@@ -412,6 +435,11 @@ function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint
 /** Says what a redrive does to the compacted log `source`. */
 export function overwritingText(source: string): string {
   return `the log ${source} is compacted, so each letter replaces the newest record of its key`;
+}
+
+/** Whether the producer of another log has gone beyond this letter, if that log had it too. */
+function hasPassed({ next, usedTimestamp }: WireName, { offset, timestamp }: LogRecord): boolean {
+  return offset < next && timestamp <= usedTimestamp;
 }
 
 function producerIn({ names }: NamesResponse, name: string): WireName | undefined {

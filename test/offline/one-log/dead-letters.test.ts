@@ -117,6 +117,33 @@ describe("a redrive after a restore of the log of dead letters", () => {
   });
 });
 
+describe("a redrive from a copy of a log of dead letters that still exists", () => {
+  it("does not repeat the sent letters that only the copy has kept", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "b");
+    await shop.cluster.copy("dead", "kept");
+    await shop.run((client) => client.log("dead").admin.trim(2));
+
+    await expect(shop.redrive("jobs", { deadLetters: "kept" })).rejects.toMatchObject({
+      hint: expect.stringContaining("--dead-letters=kept --from 1"),
+    });
+    await shop.redrive("jobs", { deadLetters: "kept", from: { offset: 1 } });
+    expect(await shop.redrive("jobs", { deadLetters: "kept" })).toMatchObject({ redriven: 0 });
+    expect(await shop.values("jobs")).toBe("aabb");
+  });
+
+  it("sends each letter once if both logs have it", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "b");
+    await shop.cluster.copy("dead", "kept");
+
+    await shop.redrive("jobs", { deadLetters: "kept" });
+    expect(await shop.values("jobs")).toBe("aabb");
+  });
+});
+
 describe("a redrive from a log of dead letters that was deleted and created again", () => {
   it("sends the new letters, although they have the offsets of earlier ones", async () => {
     const shop = await Shop.withLetters("a");

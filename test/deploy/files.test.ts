@@ -140,7 +140,7 @@ describe("the systemd unit", () => {
   it("lets the node write to the guide's remote folder, and read the guide's variables", () => {
     const guide = readFileSync("docs/guide/remote-storage.md", "utf8");
     expect(guide).toContain("`/mnt/share/balsa`");
-    expect([valueOf("ProtectSystem"), valueOf("ReadOnlyPaths")]).toEqual(["full", "/opt/balsa"]);
+    expect([valueOf("ProtectSystem"), valueOf("ReadOnlyPaths")]).toEqual(["full", "-/opt/balsa"]);
     expect(guide).toContain(`\`${valueOf("EnvironmentFile")?.slice(1)}\``);
   });
 

@@ -79,8 +79,9 @@ async function groupCommit(rig: Rig): Promise<Round> {
   return async (round) => {
     if (round % batch.length === 0) await producer.appendBatch(batch);
     await group.commit(await next(records), { signal });
-    if (round === 0)
+    if (round === 0) {
       void client.group("soak", { signal, autoCommit: true })[Symbol.asyncIterator]().next();
+    }
   };
 }
 

@@ -17,7 +17,12 @@ async function start(options: GroupOptions<string> = {}) {
   const client = await cluster.connect();
   await client.producer().appendBatch(VALUES.map((value) => ({ key: "in", value })));
   const join = (by = client) =>
-    by.group("g", { codec: codecs.text, keyPrefix: "in", autoCommit: true, ...options });
+    by.group("g", {
+      codec: codecs.text,
+      keyPrefix: "in",
+      ...options,
+      autoCommit: options.autoCommit ?? true,
+    });
   const group = join();
   /** Leaves the loop in its first iteration. */
   const take = async (maxRecords: number, from = group) => {

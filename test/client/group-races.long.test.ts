@@ -12,7 +12,8 @@ async function start(options: GroupOptions<string> = {}) {
   const client = await cluster.connect();
   const inputs = ["0", "1", "2", "3", "4", "5"].map((value) => ({ key: "in", value }));
   await client.producer().appendBatch(inputs);
-  const group = client.group("g", { codec: codecs.text, autoCommit: false, ...options });
+  const autoCommit = options.autoCommit ?? false;
+  const group = client.group("g", { codec: codecs.text, ...options, autoCommit });
   const loop = group[Symbol.asyncIterator]();
   const next = async () => (await loop.next()).value as LogRecord<string>;
   const position = async () => {
@@ -51,8 +52,9 @@ describe("The active member", () => {
     const readers: string[] = [];
     const member = (name: string) =>
       cluster.start(name, async (client) => {
-        for await (const _ of client.group("g", { leaseMs: 60_000, autoCommit: true }))
+        for await (const _ of client.group("g", { leaseMs: 60_000, autoCommit: true })) {
           readers.push(name);
+        }
       }) as Program<void>;
 
     const active = member("active");

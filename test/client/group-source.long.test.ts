@@ -13,7 +13,12 @@ async function start() {
   const [orders, bills] = [client.log("orders"), client.log("bills")];
   await orders.producer().appendBatch(ORDERS);
   const join = (options: GroupOptions<string> = {}) =>
-    bills.group("billing", { source: "orders", codec: codecs.text, autoCommit: true, ...options });
+    bills.group("billing", {
+      source: "orders",
+      codec: codecs.text,
+      ...options,
+      autoCommit: options.autoCommit ?? true,
+    });
   const listed = async () => (await bills.admin.names()).groups;
   return { bills, client, cluster, join, listed, orders };
 }

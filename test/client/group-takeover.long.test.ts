@@ -23,7 +23,6 @@ const LOOPS = {
   async onUndecodable(log, handle) {
     const group = log.group("g", {
       autoCommit: true,
-      autoCommit: true,
       codec: codecs.json(),
       onUndecodable: ({ offset }) => handle(offset),
     });

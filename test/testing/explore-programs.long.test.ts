@@ -20,8 +20,9 @@ function verdictOf(test: (cluster: TestCluster) => unknown): Promise<string> {
 /** Starts a program that handles one record in a group with automatic commits. */
 async function handleOne(cluster: TestCluster, handle: (client: Client) => unknown): Promise<void> {
   cluster.start("app", async (client) => {
-    for await (const { offset } of client.group("g", { autoCommit: true }))
+    for await (const { offset } of client.group("g", { autoCommit: true })) {
       if (offset === 0) await handle(client);
+    }
   });
   await cluster.append({ value: "order" });
 }

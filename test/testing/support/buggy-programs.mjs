@@ -170,7 +170,7 @@ export async function bulkInsert(cluster, isCorrected) {
     insert: async (values) => values.forEach((value) => rows.add(value)),
   });
   await runOnOrders(cluster, async (client) => {
-    const group = client.group("export", { ...text, autoCommit: !isCorrected, autoCommit: true });
+    const group = client.group("export", { ...text, autoCommit: !isCorrected });
     const buffer = [];
     for await (const record of group) {
       if (buffer.push(record.value) < ORDERS.length) continue;

@@ -2,10 +2,12 @@ import { Truncation } from "../../../../src/runtime/replica/truncation/truncatio
 import { TransferPins } from "../../../../src/runtime/replica/truncation/transfer-pins.ts";
 import type { ReplicaContext } from "../../../../src/runtime/replica/replica-context.ts";
 
-/** A truncation whose passes run, but which has no leader and no remote storage. */
+/** A truncation whose passes run, but which has no leader, no queue and no remote storage. */
 export function truncationOf(context: ReplicaContext): Truncation {
   const pins = new TransferPins(() => 0);
   const parts = { compactedKeys: { covers: () => true }, rolls: { abandon: () => undefined } };
   const tier = { covers: () => false, stop: () => undefined };
-  return new Truncation(context, parts as never, pins, tier as never);
+  const truncation = new Truncation(context, parts as never, pins, tier as never);
+  truncation.retentionInput = () => ({ oldestJob: () => undefined }) as never;
+  return truncation;
 }

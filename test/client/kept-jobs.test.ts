@@ -86,6 +86,39 @@ describe("A queue on a compacted log", () => {
     expect(runs).toHaveLength(CHANGES.length);
   });
 
+  it("keeps such jobs while a restarted node has yet to read the queue's log", async () => {
+    const { cluster, order, orders } = await withIdleQueue(3);
+    await order(CHANGES);
+    await orders.admin.triggerSnapshot();
+    await orders.admin.changeSettings(COMPACT, { confirmDeletion: true });
+
+    for (let round = 0; round < 3; round++) {
+      for (const node of cluster.nodes) cluster.kill(node);
+      for (const node of cluster.nodes) await cluster.restart(node);
+      await cluster.sleep(10_000);
+    }
+
+    for (const node of cluster.nodes) {
+      expect(await cluster.read({ log: "orders", node })).toHaveLength(CHANGES.length);
+    }
+  });
+
+  it("delays the compaction of a snapshot trigger, and runs all jobs", async () => {
+    const { cluster, order, orders, runs, start, values } = await withIdleQueue(3);
+    await orders.admin.changeSettings({ cleanupPolicy: "compact", deleteRetentionMs: 0 });
+    await order(CHANGES);
+
+    const { cleanup } = await orders.admin.triggerSnapshot();
+    expect(cleanup).toMatchObject({
+      reason: "delayed",
+      explanation: expect.stringContaining("waits for a job"),
+    });
+
+    start(() => undefined);
+    await cluster.until(async () => (await values("orders")).length === 1);
+    expect(runs).toHaveLength(CHANGES.length);
+  });
+
   it("does not delay an erasure", async () => {
     const { cluster, order, orders, values } = await withIdleQueue();
     await orders.admin.changeSettings(

@@ -289,9 +289,9 @@ describe("A queue with order by key", () => {
     );
   });
 
-  it("skips the waiting jobs that compaction has removed", async () => {
+  it("skips the waiting jobs that an erasure has removed", async () => {
     const { cluster, order, orders, runs, start, values } = await startRig();
-    await orders.admin.changeSettings({ cleanupPolicy: "compact" });
+    await orders.admin.changeSettings({ cleanupPolicy: "compact", maxCompactionLagMs: 3_600_000 });
     await order(keyed(30, 3));
     const hanging = start(never, {}, { order: "key", window: 10 });
     await cluster.until(() => runs.length === 1);

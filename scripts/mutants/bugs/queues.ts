@@ -121,8 +121,8 @@ export const QUEUE_BUGS: readonly Mutant[] = [
       },
       {
         file: "runtime/replica/features/compaction/compactor.ts",
-        find: 'return job?.by !== "unknown" && reaches(last, job);',
-        replace: 'return job?.by === "no consumer" && reaches(last, job);',
+        find: "return reaches(last, job) ? job : undefined;",
+        replace: "return reaches(last, undefined) ? job : undefined;",
       },
     ],
     simulation,

@@ -248,10 +248,11 @@ export class RetentionObserver implements Watcher {
     const isJudged = oldest !== undefined && (isLeader(host) || !compacts(settings));
     const mayGo = isJudged && oldest !== segments.at(-1) && !this.#awaitsConsumers(oldest);
 
-    const mustCompact = compacts(settings) && settings.minCleanableDirtyRatio === 0;
     const covered = segments.filter(
       ({ file, lastIndex }) => file.endsWith(".log") && lastIndex <= snapshotIndex,
     );
+    const awaitsJob = (covered.at(-1)?.nextOffset ?? 0) > (this.#oldestJob(Infinity) ?? Infinity);
+    const mustCompact = compacts(settings) && settings.minCleanableDirtyRatio === 0 && !awaitsJob;
 
     return [
       {

@@ -170,7 +170,7 @@ export class Compactor {
 
     // The cleaner's next tick tries again.
     this.#isHeldByRead = order.isPurge !== true && this.#waitsForReads(last.nextOffset);
-    if (this.#isHeldByRead || this.#wouldPassJob(due)) return;
+    if (this.#isHeldByRead || this.#awaitedJob(due) !== undefined) return;
 
     // The key index would miss the keys that the compaction drops. It wakes the cleaner when it has
     // caught up.
@@ -212,12 +212,19 @@ export class Compactor {
   }
 
   /**
-   * The leader ends a snapshot before the oldest job. But the snapshot may be older than a queue,
-   * or than the policy `compact`. A node that does not know all queues relies on the leader.
+   * Returns the job that the compaction waits for. The leader ends its own snapshots before the
+   * oldest job. But a snapshot may be an operator's, or older than a queue or the policy `compact`.
    */
-  #wouldPassJob({ last, order }: DueCompaction): boolean {
-    const job = order.isPurge === true ? undefined : this.#cleaner.oldestJob();
-    return job?.by !== "unknown" && reaches(last, job);
+  #awaitedJob({ last, order }: DueCompaction): Unprocessed | undefined {
+    const { budgets, state } = this.#context;
+    if (order.isPurge === true && state.settings?.maxCompactionLagMs !== undefined) {
+      return undefined;
+    }
+
+    const job = this.#cleaner.oldestJob();
+    // On a full disk, the log of a queue may not catch up before a compaction has made room.
+    if (job?.by === "unknown" && budgets.lowDisk.isLow) return undefined;
+    return reaches(last, job) ? job : undefined;
   }
 
   #waitsForReads(upTo: number): boolean {
@@ -292,7 +299,12 @@ export class Compactor {
     }
 
     const due = this.#dueCompaction();
-    if (due !== undefined && this.#wouldPassJob(due)) {
+    const job = due && this.#awaitedJob(due);
+    if (job?.by === "unknown") {
+      const explanation = "the compaction waits until this node has read the queues of another log";
+      return { reason: "in progress", explanation };
+    }
+    if (job !== undefined) {
       const explanation = "the compaction waits for a job; `balsa queue list` shows the queues";
       return { reason: "delayed", explanation };
     }

@@ -17,7 +17,8 @@ async function rotated() {
   let keys = [OLD];
   const cluster = new KafkaCluster(
     1,
-    { cleanupPolicy: "compact" },
+    // Only with a deadline does a purge rewrite the records of open jobs.
+    { cleanupPolicy: "compact", maxCompactionLagMs: 86_400_000 },
     { ports: (_nodeId, ports) => ({ ...ports, encryption: aesCipher(keys) }) },
   );
   const { simulation } = cluster;

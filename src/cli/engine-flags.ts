@@ -15,24 +15,25 @@ const MIN_MEMORY_BYTES = 1536 << 20;
 /** This line of V8 knows all the flags, which saves a process that lists them. */
 const KNOWN_V8 = "14.6.";
 /** `cluster up --faults` preloads this module, which may be loaded twice. */
-const FAILPOINT_SHIM = /--import=\S+\/failpoint-shim\.js/;
+const FAILPOINT_SHIM = /^--import=.+\/failpoint-shim\.js$/;
+/** A restart would drop a debugger, load a module twice, or contradict the size of the heap. */
+const FINAL_OPTION =
+  /^(-r$|--(inspect|require|import|permission|(experimental-)?loader|.*(space|heap)[-_]size))/;
 
 /**
- * Replaces this process by one with the flags that fit its memory. The process keeps its id and its
- * standard streams. It returns if the process runs on as it is.
+ * Replaces this process by one with the flags that fit its memory. The process keeps its id, its
+ * options and its standard streams. It returns if the process runs on as it is.
  */
 export async function restartWithFlags(): Promise<void> {
   if (!mayRestart(process)) return;
 
-  const { argv, execPath } = process;
+  const { argv, execArgv, execPath } = process;
   const flags = await flagsFor(await memoryLimitBytes());
-  if (flags.length > 0) process.execve?.(execPath, [execPath, ...flags, ...argv.slice(1)]);
+  if (flags.length === 0) return;
+  process.execve?.(execPath, [execPath, ...flags, ...execArgv, ...argv.slice(1)]);
 }
 
-/**
- * Whoever gives Node options of their own decides how it runs. A restart would also load their
- * modules twice, drop a debugger, and close an IPC channel and inherited files.
- */
+/** Whether a restart changes only the flags. It would close an IPC channel and inherited files. */
 export function mayRestart({
   argv,
   env,
@@ -41,8 +42,10 @@ export function mayRestart({
   send,
   versions,
 }: Pick<NodeJS.Process, "argv" | "env" | "execArgv" | "platform" | "send" | "versions">): boolean {
-  const options = (env["NODE_OPTIONS"] ?? "").replace(FAILPOINT_SHIM, "").trim();
-  if (execArgv.length > 0 || options !== "" || send !== undefined) return false;
+  const options = [...execArgv, ...(env["NODE_OPTIONS"] ?? "").split(/[\s"]+/)];
+  const isFinal = (option: string): boolean =>
+    NODE_FLAGS.includes(option) || (FINAL_OPTION.test(option) && !FAILPOINT_SHIM.test(option));
+  if (options.some(isFinal) || send !== undefined) return false;
   if (platform === "win32" || "bun" in versions || "deno" in versions) return false;
   return ![...argv, ...Object.values(env)].some((text) => /\/fd\/\d/.test(text ?? ""));
 }

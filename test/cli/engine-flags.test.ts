@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { flagsFor, mayRestart, NODE_FLAGS } from "../../src/cli/engine-flags.ts";
+import { WITHOUT_DEBUGGER } from "../../src/server/debugger.ts";
 
 const plain = {
   argv: ["node", "balsa", "start"],
@@ -37,14 +38,19 @@ describe("The flags of a node", () => {
 });
 
 describe("A node's process is replaced", () => {
-  it.each([{}, { env: { NODE_OPTIONS: "--import=file:///b/dist/chaos/failpoint-shim.js" } }])(
-    "with %j",
-    (given) => expect(mayRestart({ ...plain, ...given })).toBe(true),
-  );
+  it.each([
+    {},
+    { env: { NODE_OPTIONS: "--import=file:///b/dist/chaos/failpoint-shim.js" } },
+    { env: { NODE_OPTIONS: "--enable-source-maps --dns-result-order=ipv4first" } },
+    { execArgv: [...WITHOUT_DEBUGGER, "--cpu-prof"] },
+  ])("with %j", (given) => expect(mayRestart({ ...plain, ...given })).toBe(true));
 
   it.each([
     { execArgv: ["--inspect"] },
     { env: { NODE_OPTIONS: "--max-old-space-size=100" } },
+    { env: { NODE_OPTIONS: '--no-warnings "--require" "/a b.cjs"' } },
+    { execArgv: ["--import", "tracer.mjs"] },
+    { execArgv: NODE_FLAGS.slice(-1) },
     { send: () => true },
     { platform: "win32" as const },
     { argv: ["node", "balsa", "start", "--config", "/dev/fd/3"] },

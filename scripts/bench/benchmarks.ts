@@ -4,6 +4,7 @@ export const BENCHMARKS = [
   { name: "append-rate", sentence: "1024 appends in flight, in turns with other systems." },
   { name: "warm-append", sentence: "One append at a time, in turns with other systems." },
   { name: "large-append", sentence: "One append of 64 KiB at a time." },
+  { name: "large-rate", sentence: "Appends of 16 KiB, 64 in flight." },
   { name: "cold-append", sentence: "Latency of the first appends of a new cluster." },
   { name: "logs-paced", sentence: "1000 appends a second, each to the next of 100 logs." },
   {

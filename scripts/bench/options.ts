@@ -17,7 +17,7 @@ export const USAGE = `usage: npm run bench -- [options]
 
 Measures a running cluster of three nodes.
 
-  --headlines       the main figures, beside etcd and NATS, in about ten minutes
+  --headlines       the main figures, beside etcd and NATS, in about fifteen minutes
   --features        the CPU time of each feature through each interface, beside a baseline, in
                     about five minutes; --only then names rows, such as jobs-first or 'read-*'
   --seed N          with --features: the input of an earlier run (default: a new one)

@@ -16,6 +16,8 @@ const ROWS = [
   { key: "restartCpuMs", what: "the nodes' CPU time for that start", goal: 3.5 },
 ] as const;
 
+export const CREATION = `${LOGS} logs: ${ROWS[0].what}`;
+
 type Measured = Readonly<Record<(typeof ROWS)[number]["key"], number>>;
 
 interface Options extends Pick<BenchOptions, "names" | "directory" | "rounds"> {

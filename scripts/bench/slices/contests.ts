@@ -91,6 +91,15 @@ export const CONTESTS: readonly Contest[] = [
     peers: ["etcd", "NATS"],
     ...latency(0.8),
   },
+  {
+    name: "large-rate",
+    what: "appends of 16 KiB, 64 in flight",
+    workload: { kind: "appends", inFlight: 64, bytes: 16 << 10 },
+    lengths: LARGE_RECORDS,
+    peers: ["NATS"],
+    readings: ["perSecond", "cpuUs", "peakMib"],
+    goals: { perSecond: 2 },
+  },
   ...SIZED_LOADS.map(
     ({ kib, inFlight, logs = 1 }): Contest => ({
       name: "record-sizes",
@@ -131,7 +140,7 @@ export const CONTESTS: readonly Contest[] = [
     workload: { kind: "in-turn", logs: 100 },
     peers: ["NATS"],
     readings: ["p50Ms", "p99Ms", "cpuUs", "peakMib"],
-    goals: { p50Ms: 1.5, p99Ms: 1.5, cpuUs: 1 },
+    goals: { p50Ms: 1, p99Ms: 1.5, cpuUs: 1 },
   },
   {
     name: "conditional-appends",
@@ -145,7 +154,7 @@ export const CONTESTS: readonly Contest[] = [
     what: "jobs with an empty handler",
     workload: { kind: "jobs" },
     peers: ["NATS"],
-    ...rate(1),
+    ...rate(1.5),
   },
   {
     name: "quiet-tails",

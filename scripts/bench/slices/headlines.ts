@@ -1,14 +1,18 @@
 import type { BenchmarkName } from "../benchmarks.ts";
 import { type Figure, judge, medianRound, numberText, rangeText } from "../figure.ts";
+import { CREATION } from "../many-logs/measure-start.ts";
 import { CONTESTS, type Reading, READINGS } from "./contests.ts";
 
-/** The contests of the first table in docs/reference/performance.md. */
+/** The benchmarks of the first table in docs/reference/performance.md. */
 export const HEADLINES: readonly BenchmarkName[] = [
   "append-rate",
   "warm-append",
   "large-append",
+  "large-rate",
   "cold-append",
+  "delivery",
   "logs-paced",
+  "logs-start",
   "conditional-appends",
   "empty-jobs",
 ];
@@ -21,11 +25,12 @@ export function headlineTable(figures: readonly Figure[]): string {
         figures.find((one) => one.what === `${what}, ${READINGS[reading].what}, beside ${peer}`);
       const [main, cpu] = [find(first), find("cpuUs")];
       if (main === undefined || cpu === undefined) return [];
-      const [ours, theirs] = valuesOf(main).map((value) => `${value} ${main.unit}`);
-      const cpuTimes = `${valuesOf(cpu).join(" and ")} µs`;
-      return [[what, ours, `${peer} ${theirs}`, ratioText(main), cpuTimes, ratioText(cpu)]];
+      return [[...cellsOf(what, peer, main), `${valuesOf(cpu).join(" and ")} µs`, ratioText(cpu)]];
     }),
   );
+  const creation = figures.find(({ against, what }) => what === CREATION && against !== undefined);
+  if (creation !== undefined) rows.push([...cellsOf(CREATION, "NATS", creation), "", ""]);
+
   const head = [
     "load",
     "Balsa",
@@ -35,6 +40,11 @@ export function headlineTable(figures: readonly Figure[]): string {
     "CPU ratio (range)",
   ];
   return [head, head.map(() => "---"), ...rows].map((row) => `| ${row.join(" | ")} |`).join("\n");
+}
+
+function cellsOf(what: string, peer: string, figure: Figure): string[] {
+  const [ours = "", theirs] = valuesOf(figure).map((value) => `${value} ${figure.unit}`);
+  return [what, ours, `${peer} ${theirs}`, ratioText(figure)];
 }
 
 function valuesOf(figure: Figure): string[] {

@@ -1,6 +1,6 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Options } from "@grpc/proto-loader";
-import protobuf from "protobufjs/light.js";
+import type protobuf from "protobufjs/light.js";
 import type { CallName, MethodOf } from "./call-network.ts";
 import { checkFields } from "./check-fields.ts";
 import type { AdminService } from "./messages/admin-messages.ts";
@@ -22,10 +22,10 @@ import {
   encodePlainJobs,
   encodePlainOutcomes,
 } from "./codecs/work.ts";
+import { LazyTypes } from "./lazy-types.ts";
 import type { GetResponse, LogRecord, LogService } from "./messages/log-messages.ts";
 import { checked, type Method } from "./method.ts";
 import type { RaftService } from "./messages/raft-messages.ts";
-import { partFor } from "./schema-part.ts";
 import { schemaOf } from "./schemas.ts";
 
 export const LOG_PROTO = "balsa/log/v1/log.proto";
@@ -41,10 +41,13 @@ type Schema = ReturnType<typeof schemaOf>;
  * Makes every field of type `RecordBatch` a field of bytes, which is the same on the wire. Balsa's
  * server stores batches without decoding them, and its client encodes them itself.
  */
-function withRawBatches(schema: Schema): Schema {
+function withRawBatches(definition: protobuf.AnyNestedObject): protobuf.AnyNestedObject {
+  const text = JSON.stringify(definition);
+  if (!text.includes('"RecordBatch"')) return definition;
+
   const raw = (_key: string, value: Partial<protobuf.IField> | null) =>
     value?.type === "RecordBatch" ? { ...value, type: "bytes", options: { isBatch: true } } : value;
-  return JSON.parse(JSON.stringify(schema), raw) as Schema;
+  return JSON.parse(text, raw) as protobuf.AnyNestedObject;
 }
 
 /**
@@ -60,10 +63,10 @@ export function stockService(
   const path = name.split(".");
   const service = path.reduce((outer, part) => outer.nested?.[part] as Schema, schema);
 
+  const types = new LazyTypes(schema, withRawBatches);
   const lazyType = (typeName: string): (() => protobuf.Type) => {
     let type: protobuf.Type | undefined;
-    const build = () => protobuf.Root.fromJSON(withRawBatches(partFor(schema, typeName)));
-    return () => (type ??= build().define(path.slice(0, -1)).lookupType(typeName));
+    return () => (type ??= types.lookUp(path.slice(0, -1), typeName));
   };
 
   // A node reads the answers of its peers. Answers to clients may have longer lists.

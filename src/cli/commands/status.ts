@@ -57,8 +57,11 @@ export const status = defineCommand({
     await requireReachable(endpoints);
     if (writeOut === "table") await sayWhereItRuns(args.endpoints);
 
-    const { log, nodes } = await askStatusOfLog(args);
-    if (writeOut === "table") await write(statusText(nodes, log) + (await otherLogs(args, nodes)));
+    const { log, nodes, footer } = await args.connection.sharing(async () => {
+      const found = await askStatusOfLog(args);
+      return { ...found, footer: writeOut === "table" ? await otherLogs(args, found.nodes) : "" };
+    });
+    if (writeOut === "table") await write(statusText(nodes, log) + footer);
     else if (writeOut === "json") await printObject("json", { ...statusSummary(nodes), log }, "");
     else await printRows(writeOut, nodes, columnsFor(leaderOf(nodes)));
 

@@ -1,13 +1,14 @@
-// Bundles the entries "balsa/node" and "balsa/testing". Each has hundreds of modules, and Node's
-// module loader costs more than most of them.
-import { readdir, rm } from "node:fs/promises";
+// Bundles the entries "balsa", "balsa/node" and "balsa/testing". Each has over a hundred modules,
+// and Node's module loader costs more than most of them.
+import { readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { dirname, join, relative, resolve, sep } from "node:path";
 import { build } from "esbuild";
 
 const root = resolve(import.meta.dirname, "..");
+const dist = join(root, "dist");
 /**
  * These modules have state, or a class or value such as `LogError` that must be the same in every
- * entry of the package. "balsa/node" has its own copy of the rest of the client.
+ * entry of the package. "balsa" and "balsa/node" share a bundled copy of the rest of the client.
  */
 const SHARED = [
   "client/client-warnings",
@@ -35,12 +36,11 @@ const COMMON = {
 };
 
 /**
- * Keeps these modules and all that they import outside a bundle in `folder`.
+ * Keeps these modules and all that they import outside a bundle in a folder of dist/.
  * @param {string[]} entryPoints
- * @param {string} folder
  * @returns {Promise<import("esbuild").Plugin>}
  */
-async function without(entryPoints, folder) {
+async function without(entryPoints) {
   const { metafile } = await build({ ...COMMON, entryPoints, outdir: "unused", write: false });
   const shared = new Set(Object.keys(metafile.inputs).map((path) => resolve(root, path)));
 
@@ -50,7 +50,7 @@ async function without(entryPoints, folder) {
       bundler.onResolve({ filter: /^\./ }, ({ path, resolveDir }) => {
         const module = resolve(resolveDir, path);
         if (!shared.has(module)) return undefined;
-        return { path: `./${relative(folder, module).replaceAll(sep, "/")}`, external: true };
+        return { path: `../${relative(dist, module).replaceAll(sep, "/")}`, external: true };
       });
     },
   };
@@ -88,39 +88,48 @@ const portsTogether = {
 };
 
 /**
- * Writes bundle.js beside `entry`. At that depth, the modules still find the package's files.
- * @param {string} entry
+ * Writes bundle.js beside each entry. At that depth, the modules still find the package's files.
+ * Code that several entries need exists once, in chunks beside the first one.
+ * @param {string[]} entries their paths within dist/
  * @param {string[]} shared
  * @param {import("esbuild").Plugin[]} plugins
  */
-async function buildEntry(entry, shared, plugins = []) {
-  const folder = join(root, dirname(entry));
+async function buildEntries(entries, shared, plugins = []) {
+  const folders = entries.map((entry) => dirname(entry));
   const { metafile } = await build({
     ...COMMON,
-    entryPoints: { bundle: entry },
-    outdir: folder,
+    entryPoints: entries.map((entry) => ({ in: `dist/${entry}`, out: `${dirname(entry)}/bundle` })),
+    outdir: dist,
     // In one file, the packages of a module that is loaded on demand would be loaded at once.
     splitting: true,
-    chunkNames: "bundle.[name]-[hash]",
+    chunkNames: `${folders[0]}/bundle.[name]-[hash]`,
     // This import must stay the first, and esbuild puts those of its chunks before all others.
     banner: { js: 'import "../common/missing-globals.js";' },
     // With `node --enable-source-maps`, stack traces then name the files of src/.
     sourcemap: true,
     sourcesContent: false,
-    plugins: [await without(shared, folder), ...plugins],
+    plugins: [await without(shared), ...plugins],
   });
 
-  for (const name of await readdir(folder)) {
-    const isCurrent = `${dirname(entry)}/${name}` in metafile.outputs;
-    if (name.startsWith("bundle.") && !isCurrent) await rm(join(folder, name));
+  for (const folder of folders) {
+    for (const name of await readdir(join(dist, folder))) {
+      const isCurrent = `dist/${folder}/${name}` in metafile.outputs;
+      if (name.startsWith("bundle.") && !isCurrent) await rm(join(dist, folder, name));
+    }
   }
 }
 
 await Promise.all([
-  buildEntry("dist/embedding/create-node.js", SHARED, [portsTogether]),
-  buildEntry("dist/testing/index.js", [
-    ...SHARED,
-    "dist/index.js",
-    "dist/testing/real/start-cluster.js",
-  ]),
+  buildEntries(["embedding/create-node.js", "client/index.js"], SHARED, [portsTogether]),
+  buildEntries(
+    ["testing/index.js"],
+    [...SHARED, "dist/index.js", "dist/testing/real/start-cluster.js"],
+  ),
 ]);
+
+// The entry "balsa" stays outside its bundle, because its first import must run before gRPC loads.
+const index = await readFile(join(dist, "index.js"), "utf8");
+await writeFile(
+  join(dist, "bundle.js"),
+  index.replace("./client/index.js", "./client/bundle.js").replace(/^\/\/# source.*/m, ""),
+);

@@ -15,8 +15,8 @@ const FOLDERS = ["src", "proto", "docs/images"];
 /** Lessons link to copies of these guides and their drawings. */
 const GUIDES = ["docs/guide/replication.md", "docs/guide/snapshots.md"];
 /** This matches what tsc makes of a module of src/. Other tools fill the folders that it names. */
-const COMPILED =
-  /^dist\/(?!(?:bin|page|scripts|examples)\/|(?:embedding|testing)\/bundle\.)(.*)\.(?:js|js\.map|d\.ts)$/;
+const COMPILED = /^dist\/(?!(?:bin|page|scripts|examples)\/)(.*)\.(?:js|js\.map|d\.ts)$/;
+const BUNDLED = /^dist\/(?:(?:client|embedding|testing)\/)?bundle\./;
 
 /** @param {string} folder */
 function filesIn(folder) {
@@ -47,7 +47,7 @@ const incremental = ["--incremental", "--tsBuildInfoFile", "dist/.tsbuildinfo"];
 node("node_modules/typescript/bin/tsc", ...incremental, ...checkers);
 // The compiler leaves the outputs of a moved or deleted file behind.
 for (const path of filesIn("dist")) {
-  const module = COMPILED.exec(path)?.[1];
+  const module = BUNDLED.test(path) ? undefined : COMPILED.exec(path)?.[1];
   if (module !== undefined && !fs.existsSync(`src/${module}.ts`)) fs.rmSync(path, { force: true });
 }
 for (const script of BUNDLERS) node(script);

@@ -10,6 +10,12 @@ const { exports } = JSON.parse(readFileSync("package.json", "utf8")) as {
 const CLIENT_FILE = /^dist\/(index\.js$|(answers|client|common|input|pino|wire)\/)/;
 const CLIENT_PACKAGE = /^(node:|@grpc\/grpc-js|@opentelemetry\/api$|protobufjs\/(light|minimal))/;
 
+/** In a bundle, a comment before each module names it. */
+function modulesIn(file: string): string[] {
+  if (!file.includes("/bundle.")) return [file];
+  return readFileSync(file, "utf8").match(/(?<=^\/\/ )dist\/\S+\.js$/gm) ?? [];
+}
+
 describe.each([".", "./pino"])("the imports of the entry %s", async (entry) => {
   const { metafile, outputFiles } = await build({
     entryPoints: [exports[entry]!.default],
@@ -23,7 +29,7 @@ describe.each([".", "./pino"])("the imports of the entry %s", async (entry) => {
   });
 
   it("have no module or package of the server", () => {
-    const files = Object.keys(metafile.inputs);
+    const files = Object.keys(metafile.inputs).flatMap(modulesIn);
     expect(files).toContain("dist/client/client.js");
     expect(files.filter((path) => !CLIENT_FILE.test(path))).toEqual([]);
     const packages = Object.values(metafile.outputs).flatMap(({ imports }) => imports);

@@ -61,6 +61,18 @@ describe("A short run of open()", () => {
   });
 });
 
+describe("The bundle of balsa", () => {
+  it("exports what the source does", async () => {
+    const bundle = createRequire(import.meta.url)("balsa") as object;
+    const source = await import("../../src/index.ts");
+
+    expect(Object.keys(bundle).toSorted()).toEqual(Object.keys(source).toSorted());
+    for (const name of ["LogError", "GiveUp", "RetryLater", "codecs"] as const) {
+      expect(Reflect.get(bundle, name)).toBe(source[name]);
+    }
+  });
+});
+
 describe("The bundle of balsa/node", () => {
   it("defines the globals that Jest lacks before it loads anything else", () => {
     const text = readFileSync(createRequire(import.meta.url).resolve("balsa/node"), "utf8");

@@ -1,3 +1,4 @@
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import type { Client, connect, LogRecord } from "balsa";
 import type { open } from "balsa/node";
@@ -30,7 +31,8 @@ export async function openLog({ checkout, folder, target }: Task): Promise<Clien
     return ((await import(bundle)) as { open: typeof open }).open(join(folder, "open"));
   }
 
-  const library = (await import(join(checkout, "dist/index.js"))) as { connect: typeof connect };
+  const entry = createRequire(join(checkout, "package.json")).resolve("balsa");
+  const library = (await import(entry)) as { connect: typeof connect };
   return library.connect({ endpoints: target.addresses });
 }
 

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { NODE_FLAGS } from "#dist/cli/engine-flags.js";
 import { exitOnSignals } from "./bench/child.ts";
 import { measureCommands } from "./bench/commands.ts";
 import { DISKS, rerunOnDisks } from "./bench/emulated-disks.ts";
@@ -25,7 +26,9 @@ import { withCluster } from "./support/cluster-commands.ts";
 
 function profileFlags(profile: string | undefined, name: string): readonly string[] {
   if (profile === undefined) return [];
-  return ["--cpu-prof", `--cpu-prof-dir=${join(profile, name)}`];
+  // Under the profiler, a node does not restart itself with its flags.
+  const flags = name.endsWith("client") ? [] : NODE_FLAGS;
+  return [...flags, "--cpu-prof", `--cpu-prof-dir=${join(profile, name)}`];
 }
 
 async function measureAll(options: BenchOptions): Promise<BenchReport> {

@@ -1,4 +1,6 @@
+import { fstatSync, realpathSync } from "node:fs";
 import { memoryLimitBytes } from "../server/memory-limit.ts";
+import { packagePath, PROGRAM } from "../server/package-files.ts";
 
 export const NODE_FLAGS: readonly string[] = [
   // V8 counts new buffers against the limit of its old generation, which lies about 20 MB above
@@ -16,16 +18,26 @@ const MIN_MEMORY_BYTES = 1536 << 20;
 const KNOWN_V8 = "14.6.";
 /** `cluster up --faults` preloads this module, which may be loaded twice. */
 const FAILPOINT_SHIM = /^--import=.+\/failpoint-shim\.js$/;
-/** A restart would drop a debugger, load a module twice, or contradict the size of the heap. */
-const FINAL_OPTION =
-  /^(-r$|--(inspect|require|import|permission|(experimental-)?loader|.*(space|heap)[-_]size))/;
+/** With one of these options, the process runs on as it is. */
+const FINAL_OPTIONS = [
+  // A restart would drop a debugger, or need a permission.
+  /^--(inspect|permission)/,
+  // It would load a module twice. A file with options may name one too.
+  /^(-r$|--(require|import|(experimental-)?loader|.*config-file))/,
+  // The flags would contradict the size of the heap.
+  /^--.*(space|heap)[-_]size/,
+  // A signal of the profiler would reach the new process before its handler exists, and end it.
+  /^--(cpu[-_])?prof/,
+];
+/** Node marks the descriptors below this number, so that `execve` closes them. */
+const MARKED_DESCRIPTORS = 16;
 
 /**
  * Replaces this process by one with the flags that fit its memory. The process keeps its id, its
  * options and its standard streams. It returns if the process runs on as it is.
  */
 export async function restartWithFlags(): Promise<void> {
-  if (!mayRestart(process)) return;
+  if (!mayRestart(process) || !isMainProgram() || hasInheritedFile()) return;
 
   const { argv, execArgv, execPath } = process;
   const flags = await flagsFor(await memoryLimitBytes());
@@ -44,10 +56,36 @@ export function mayRestart({
 }: Pick<NodeJS.Process, "argv" | "env" | "execArgv" | "platform" | "send" | "versions">): boolean {
   const options = [...execArgv, ...(env["NODE_OPTIONS"] ?? "").split(/[\s"]+/)];
   const isFinal = (option: string): boolean =>
-    NODE_FLAGS.includes(option) || (FINAL_OPTION.test(option) && !FAILPOINT_SHIM.test(option));
+    NODE_FLAGS.includes(option) ||
+    (FINAL_OPTIONS.some((pattern) => pattern.test(option)) && !FAILPOINT_SHIM.test(option));
   if (options.some(isFinal) || send !== undefined) return false;
   if (platform === "win32" || "bun" in versions || "deno" in versions) return false;
   return ![...argv, ...Object.values(env)].some((text) => /\/fd\/\d/.test(text ?? ""));
+}
+
+/** A program that imports the command would run twice. */
+function isMainProgram(): boolean {
+  try {
+    return [PROGRAM, packagePath("bin/balsa")].includes(realpathSync(process.argv[1] ?? ""));
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Whether the parent has passed a file or a socket, as `flock -F` does with its lock. Node's own
+ * descriptors are of other kinds.
+ */
+function hasInheritedFile(): boolean {
+  for (let descriptor = 3; descriptor < MARKED_DESCRIPTORS; descriptor++) {
+    try {
+      const stats = fstatSync(descriptor);
+      if (stats.isFile() || stats.isDirectory() || stats.isSocket()) return true;
+    } catch {
+      // The descriptor is not open.
+    }
+  }
+  return false;
 }
 
 /** Returns the flags for this much memory. A flag that V8 does not know would end Node. */

@@ -42,11 +42,13 @@ describe("A node's process is replaced", () => {
     {},
     { env: { NODE_OPTIONS: "--import=file:///b/dist/chaos/failpoint-shim.js" } },
     { env: { NODE_OPTIONS: "--enable-source-maps --dns-result-order=ipv4first" } },
-    { execArgv: [...WITHOUT_DEBUGGER, "--cpu-prof"] },
+    { execArgv: [...WITHOUT_DEBUGGER, "--no-warnings"] },
   ])("with %j", (given) => expect(mayRestart({ ...plain, ...given })).toBe(true));
 
   it.each([
     { execArgv: ["--inspect"] },
+    { execArgv: ["--cpu-prof"] },
+    { execArgv: ["--experimental-config-file=node.config.json"] },
     { env: { NODE_OPTIONS: "--max-old-space-size=100" } },
     { env: { NODE_OPTIONS: '--no-warnings "--require" "/a b.cjs"' } },
     { execArgv: ["--import", "tracer.mjs"] },

@@ -1,0 +1,60 @@
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { flagsFor } from "../../src/cli/engine-flags.ts";
+import { memoryLimitBytes } from "../../src/server/memory-limit.ts";
+import { packagePath, PROGRAM } from "../../src/server/package-files.ts";
+import { eventually } from "../support/until.ts";
+
+let folder = "";
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "balsa-flags-"));
+});
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+/** Starts and stops a node. Returns the options with which the spawned process ran it. */
+async function optionsOfNode(
+  program: string,
+  inherited: readonly number[] = [],
+): Promise<string[]> {
+  const words = ["start", "--data-dir", "d", "--listen-client", "127.0.0.1:0"];
+  const child = spawn(process.execPath, ["--no-warnings", program, ...words], {
+    cwd: folder,
+    env: {},
+    stdio: ["ignore", "pipe", "inherit", ...inherited],
+  });
+  const closed = once(child, "close");
+  let output = "";
+  child.stdout?.on("data", (chunk: Buffer) => (output += chunk.toString()));
+
+  try {
+    await eventually("the node", () => output.includes("node.ready") || child.exitCode !== null);
+    const line = execFileSync("ps", ["-ww", "-o", "args=", "-p", `${child.pid}`]).toString();
+    return line.slice(0, line.indexOf(program)).match(/(?<= )--\S+/g) ?? [];
+  } finally {
+    child.kill("SIGKILL");
+    await closed;
+  }
+}
+
+describe("A node's process", () => {
+  it("keeps its id and its options when it gets the flags for this machine", async () => {
+    const flags = await flagsFor(await memoryLimitBytes());
+    expect(await optionsOfNode(packagePath("bin/balsa"))).toEqual([...flags, "--no-warnings"]);
+  });
+
+  it("is not replaced if that would close an inherited file", async () => {
+    const lock = openSync(join(folder, "lock"), "w");
+    const options = await optionsOfNode(PROGRAM, [lock]).finally(() => closeSync(lock));
+    expect(options).toEqual(["--no-warnings"]);
+  });
+
+  it("is not replaced if another program imports the command", async () => {
+    const wrapper = join(folder, "wrapper.mjs");
+    writeFileSync(wrapper, `import ${JSON.stringify(PROGRAM)};`);
+    expect(await optionsOfNode(wrapper)).toEqual(["--no-warnings"]);
+  });
+});

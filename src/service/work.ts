@@ -242,7 +242,6 @@ class WorkStream implements WorkerStream {
     if (this.#next === undefined) void Promise.resolve().then(() => this.#flush());
     this.#next ??= { closed: [], taken: [], jobs: [], bytes: 0 };
     this.#next.bytes += bytes;
-    this.#share.queued(bytes);
     this.isCongested ||= this.#isFull;
     return this.#next;
   }
@@ -250,14 +249,17 @@ class WorkStream implements WorkerStream {
   /** Other readers can change this. `isCongested` lags behind, so that no `drained` is missed. */
   get #isFull(): boolean {
     const { node, readers } = this.#context;
-    return this.#share.unsentBytes >= readers.allowed(node.limits.unsentBytes);
+    const bytes = this.#share.unsentBytes + (this.#next?.bytes ?? 0);
+    return bytes >= readers.allowed(node.limits.unsentBytes);
   }
 
   #flush(): void {
     if (this.#next === undefined || this.#hasEnded) return;
-    const { bytes, ...message } = this.#next;
+    const { bytes, closed, jobs, taken } = this.#next;
     this.#next = undefined;
-    this.#call.write({ joined: null, ...message }, () => {
+
+    this.#share.queued(bytes);
+    this.#call.write({ joined: null, closed, taken, jobs }, () => {
       const wasCongested = this.isCongested;
       this.#share.sent(bytes);
       this.isCongested = this.#isFull;

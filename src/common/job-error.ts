@@ -57,6 +57,8 @@ export function joinedWithin(
   separator: string,
   maxBytes: number = MAX_JOB_ERROR_BYTES,
 ): string {
+  if (messages.length === 1) return shortened(messages[0] as string, maxBytes);
+
   const sizes = messages.map(utf8Length).toSorted((a, b) => a - b);
   let room = maxBytes - separator.length * (messages.length - 1);
   let share = room;

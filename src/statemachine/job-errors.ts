@@ -3,6 +3,8 @@ import type { StoredText } from "./queue-controls.ts";
 
 /** The number that stands for no error. */
 export const NO_ERROR = 0;
+/** Printable ASCII without quotes and backslashes. */
+const VERBATIM_IN_JSON = /^[ !#-[\]-~]*$/;
 
 /**
  * The error messages of a queue's unfinished jobs. Each distinct message is stored once, and jobs
@@ -88,7 +90,9 @@ export class JobErrors {
 
 /** Returns the size of an error message in a checkpoint. */
 export function storedBytes(text: StoredText | undefined): number {
-  return text === undefined ? 0 : utf8Length(JSON.stringify(text));
+  if (text === undefined) return 0;
+  const isVerbatim = typeof text === "string" && VERBATIM_IN_JSON.test(text);
+  return isVerbatim ? text.length + 2 : utf8Length(JSON.stringify(text));
 }
 
 function keyOf(text: StoredText): string {

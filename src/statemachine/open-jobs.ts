@@ -145,6 +145,13 @@ export class OpenJobs {
     for (const page of this.#pages(from, (row) => this.#jobIn(row))) yield* page;
   }
 
+  /** Like `values`, but leaves out the jobs that are assigned to workers. */
+  *unassigned(from: number): Generator<OpenJob, void, undefined> {
+    for (const { at: start, end, view } of this.#rows.from(from)) {
+      for (let at = start; at < end; at += JOB_ROW_BYTES) yield this.#jobIn({ view, at });
+    }
+  }
+
   /** Yields the offsets and key hashes of the jobs in small arrays, much faster than `values`. */
   keyPages(from: number): Iterable<readonly JobKey[]> {
     return this.#pages(from, keyIn);
@@ -185,7 +192,9 @@ export class OpenJobs {
   }
 
   #deleteHeld(offset: number): boolean {
-    this.#heldErrorBytes -= storedBytes(this.#held.get(offset)?.error);
+    const job = this.#held.get(offset);
+    if (job === undefined) return false;
+    this.#heldErrorBytes -= storedBytes(job.error);
     return this.#held.delete(offset);
   }
 

@@ -224,8 +224,8 @@ export function isDefinition(value: unknown): value is QueueDefinition {
 export function isRelease(value: unknown): value is Release {
   if (!isPlainObject(value)) return false;
   const { crashes, delayMs, error = "", failures, offset, step } = value;
-  const isStep = NEXT_STEPS.some((known) => known === step);
-  return isStep && areCounts([crashes, delayMs, failures, offset]) && isStoredText(error);
+  if (!NEXT_STEPS.includes(step as NextStep) || !isStoredText(error)) return false;
+  return isCount(crashes) && isCount(delayMs) && isCount(failures) && isCount(offset);
 }
 
 export function isHolder(value: unknown): value is Holder {

@@ -19,10 +19,12 @@ import {
   CLOSE_REASONS,
   type Deal,
   type DeadLetterLog,
+  type Holder,
   type Opening,
   type QueueControl,
   type QueueDefinition,
   type QueueSettings,
+  type Release,
   type Renewal,
   type StoredText,
 } from "./queue-controls.ts";
@@ -246,36 +248,50 @@ function applyDeal(queue: QueueState, deal: Deal, sinceMs: number): void {
     const job = jobs.get(release.offset);
     if (job === undefined) continue;
     if (release.failures + release.crashes > job.failures + job.crashes) totals.failedAttempts++;
-    const { crashes, delayMs, error = job.error, failures, step } = release;
-    jobs.set({ ...job, crashes, delayMs, error, failures, holder: undefined, sinceMs, step });
+    jobs.set(released(job, release, sinceMs));
   }
 
   const from = Math.max(queue.next, deal.lostTo ?? 0);
   totals.lost += from - queue.next;
   if (deal.secret !== undefined) changeSecret(queue, deal.secret);
 
-  // The new jobs are not added to `queue.jobs` yet. That table would encode each one as a binary
-  // row, which is wasted work for the many jobs that this same entry gives to a worker.
-  const opened = new Map(deal.open.map((offset, at) => [offset, newJob(deal, at, sinceMs)]));
   queue.next = Math.max(from, deal.next);
   totals.compacted += Math.max(0, queue.next - from - deal.open.length);
 
+  // The new jobs are not added to `queue.jobs` yet. That table would encode each one as a binary
+  // row, which is wasted work for the many jobs that this same entry gives to a worker.
+  const isGiven = deal.open.map(() => false);
   for (const { holder, offsets } of deal.give) {
     if (holder.deadLetters !== undefined) {
       rememberLetters(queue, { log: holder.deadLetters, end: 0 });
     }
     for (const offset of offsets) {
-      const job = opened.get(offset) ?? jobs.get(offset);
-      opened.delete(offset);
-      if (job !== undefined) {
-        jobs.set({ ...job, attempt: nextAttempt(job), holder, delayMs: 0, sinceMs });
-      }
+      const at = positionOf(offset, deal.open);
+      const isNew = at >= 0 && !isGiven[at];
+      const job = isNew ? newJob(deal, at, sinceMs) : jobs.get(offset);
+      if (isNew) isGiven[at] = true;
+      if (job !== undefined) jobs.set(given(job, holder, sinceMs));
     }
   }
-  for (const job of opened.values()) jobs.set(job);
+  isGiven.forEach((isHeld, at) => {
+    if (!isHeld) jobs.set(newJob(deal, at, sinceMs));
+  });
 
   queue.nextStartMs = deal.nextStartMs ?? queue.nextStartMs;
   if (deal.resume === true) queue.stopped = false;
+}
+
+/** Returns the position of an offset among ascending ones, or -1 if it is not among them. */
+function positionOf(offset: number, offsets: readonly number[]): number {
+  // The first guess is right unless compaction has left gaps.
+  let low = 0;
+  let high = Math.min(offset - (offsets[0] ?? 0), offsets.length - 1);
+  for (let at = high; low <= high; at = (low + high) >> 1) {
+    if (offsets[at] === offset) return at;
+    if ((offsets[at] as number) < offset) low = at + 1;
+    else high = at - 1;
+  }
+  return -1;
 }
 
 function changeSecret(queue: QueueState, secret: StoredText): void {
@@ -284,8 +300,8 @@ function changeSecret(queue: QueueState, secret: StoredText): void {
 }
 
 /**
- * Creates a job with all its fields at once, because V8 is very slow to add a field to an object
- * that was copied with spread syntax.
+ * This function and the next two list all fields of a job in the same order. With spread syntax,
+ * V8 would give the jobs several shapes, which slows down all code that reads them.
  */
 function newJob(opening: Opening, at: number, sinceMs: number): OpenJob {
   const runAt = opening.runAt?.[at] ?? 0;
@@ -304,9 +320,18 @@ function newJob(opening: Opening, at: number, sinceMs: number): OpenJob {
   };
 }
 
-/** Returns the attempt that a job has once it is dealt. Writing a dead letter is not an attempt. */
-function nextAttempt({ attempt, step }: OpenJob): number {
-  return step === "bury" ? attempt : attempt + 1;
+function given(job: OpenJob, holder: Holder, sinceMs: number): OpenJob {
+  const { crashes, error, failures, keyHash, offset, step } = job;
+  // Writing a dead letter is not an attempt.
+  const attempt = step === "bury" ? job.attempt : job.attempt + 1;
+  return { offset, step, delayMs: 0, failures, crashes, error, attempt, holder, sinceMs, keyHash };
+}
+
+function released(job: OpenJob, release: Release, sinceMs: number): OpenJob {
+  const { attempt, keyHash, offset } = job;
+  const { crashes, delayMs, error = job.error, failures, step } = release;
+  const holder = undefined;
+  return { offset, step, delayMs, failures, crashes, error, attempt, holder, sinceMs, keyHash };
 }
 
 function close(queue: QueueState, closing: CloseReason, offset: number): void {

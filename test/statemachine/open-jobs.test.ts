@@ -50,6 +50,7 @@ it.each([1, 2, 3])("open jobs behave like a sorted map, and so do their copies (
 
     const read = OpenJobs.ofStoredRows(copy.storedRows()) as OpenJobs;
     expect([...read.values()]).toEqual(list.filter(({ holder }) => holder === undefined));
+    expect([...copy.unassigned(from)]).toEqual([...read.values(from)]);
     expect(read.parked).toBe(list.filter(({ step }) => step === "park").length);
     expect([copy.size, copy.parked, copy.errors.size]).toEqual([
       list.length,

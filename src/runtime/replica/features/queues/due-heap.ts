@@ -30,47 +30,51 @@ export class DueHeap {
 
   push(due: DueJob): void {
     if (FIELDS * this.#size === this.#numbers.length) this.#resize(2);
-    let hole = this.#size++;
-    while (hole > 0) {
-      const parent = (hole - 1) >> 1;
-      if (!isEarlier(due, this.#get(parent))) break;
-      this.#set(hole, this.#get(parent));
-      hole = parent;
+    let at = this.#size++;
+    this.#numbers[FIELDS * at] = due.dueMs;
+    this.#numbers[FIELDS * at + 1] = due.offset;
+    this.#numbers[FIELDS * at + 2] = due.attempt;
+
+    while (at > 0) {
+      const parent = (at - 1) >> 1;
+      if (!this.#isEarlier(at, parent)) break;
+      this.#swap(at, parent);
+      at = parent;
     }
-    this.#set(hole, due);
   }
 
   /** Removes and returns the earliest job, if it is due at `nowMs`. */
   pop(nowMs: number): DueJob | undefined {
-    if (this.dueMs > nowMs) return undefined;
-    const first = this.#get(0);
-    const last = this.#get(--this.#size);
+    const { dueMs } = this;
+    if (dueMs > nowMs) return undefined;
+    const offset = this.#numbers[1] as number;
+    const attempt = this.#numbers[2] as number;
+    this.#swap(0, --this.#size);
 
-    let hole = 0;
-    for (let child = 1; child < this.#size; child = 2 * hole + 1) {
-      if (child + 1 < this.#size && isEarlier(this.#get(child + 1), this.#get(child))) child++;
-      if (!isEarlier(this.#get(child), last)) break;
-      this.#set(hole, this.#get(child));
-      hole = child;
+    for (let at = 0, child = 1; child < this.#size; child = 2 * at + 1) {
+      if (child + 1 < this.#size && this.#isEarlier(child + 1, child)) child++;
+      if (!this.#isEarlier(child, at)) break;
+      this.#swap(at, child);
+      at = child;
     }
-    this.#set(hole, last);
 
     if (8 * (FIELDS * this.#size + SMALLEST) < this.#numbers.length) this.#resize(1 / 2);
-    return first;
+    return { dueMs, offset, attempt };
   }
 
-  #get(at: number): DueJob {
-    return {
-      dueMs: this.#numbers[FIELDS * at] as number,
-      offset: this.#numbers[FIELDS * at + 1] as number,
-      attempt: this.#numbers[FIELDS * at + 2] as number,
-    };
+  #isEarlier(one: number, other: number): boolean {
+    const numbers = this.#numbers;
+    const field = numbers[FIELDS * one] === numbers[FIELDS * other] ? 1 : 0;
+    return (numbers[FIELDS * one + field] as number) < (numbers[FIELDS * other + field] as number);
   }
 
-  #set(at: number, { attempt, dueMs, offset }: DueJob): void {
-    this.#numbers[FIELDS * at] = dueMs;
-    this.#numbers[FIELDS * at + 1] = offset;
-    this.#numbers[FIELDS * at + 2] = attempt;
+  #swap(one: number, other: number): void {
+    const numbers = this.#numbers;
+    for (let field = 0; field < FIELDS; field++) {
+      const kept = numbers[FIELDS * one + field] as number;
+      numbers[FIELDS * one + field] = numbers[FIELDS * other + field] as number;
+      numbers[FIELDS * other + field] = kept;
+    }
   }
 
   #resize(factor: number): void {
@@ -78,8 +82,4 @@ export class DueHeap {
     numbers.set(this.#numbers.subarray(0, FIELDS * this.#size));
     this.#numbers = numbers;
   }
-}
-
-function isEarlier(one: DueJob, other: DueJob): boolean {
-  return one.dueMs < other.dueMs || (one.dueMs === other.dueMs && one.offset < other.offset);
 }

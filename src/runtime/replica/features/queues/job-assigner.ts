@@ -19,22 +19,25 @@ const LAST_ATTEMPT_WAIT_MS = 300_000;
 /** The reasons why a retry may fail on a worker. Each outweighs all smaller ones together. */
 const RISK = { failedJob: 1, mayBeBroken: 2, failing: 4 } as const;
 
-interface Load {
+interface Candidate {
   readonly worker: JoinedWorker;
-  running: number;
-  /** How many jobs the worker may run at once. Jobs suspected of crashing workers reduce it. */
-  places: number;
   /**
    * Whether the worker gets only an occasional job to test it, because its jobs keep failing while
    * those of another worker do not.
    */
   readonly isThrottled: boolean;
+  /** The sum of the {@link RISK}s that any retry runs here, unless it is a job's last attempt. */
+  readonly retryRisk: number;
+}
+
+interface Load extends Candidate {
+  running: number;
+  /** How many jobs the worker may run at once. Jobs suspected of crashing workers reduce it. */
+  places: number;
   /** The most jobs that this assigner may give to the worker. */
   readonly maxGiven: number;
   readonly given: number[];
 }
-
-type Candidate = Pick<Load, "isThrottled" | "worker">;
 
 /** Chooses the workers for the jobs of one *deal*, a log entry that assigns jobs to workers. */
 export class JobAssigner {
@@ -66,7 +69,7 @@ export class JobAssigner {
     const available = workers.filter(({ isAvailable }) => isAvailable);
     this.#brieflyUnavailable = workers
       .filter(({ isAvailable, isLost, stopping }) => !isAvailable && !isLost && !stopping)
-      .map((worker) => ({ worker, isThrottled: health.isFailing(worker.holder.id) }));
+      .map((worker) => this.#candidate(worker, health.isFailing(worker.holder.id)));
 
     const areAllFailing = available.every(({ holder }) => health.isFailing(holder.id));
     this.#loads = available.map((worker) => {
@@ -78,7 +81,8 @@ export class JobAssigner {
       const maxGiven = isThrottled
         ? Number(this.#isReached(health.nextProbeMs(holder.id)))
         : places;
-      return { worker, running: jobs.length, places, isThrottled, maxGiven, given: [] };
+      const { retryRisk } = this.#candidate(worker, isThrottled);
+      return { worker, isThrottled, retryRisk, running: jobs.length, places, maxGiven, given: [] };
     });
   }
 
@@ -102,17 +106,21 @@ export class JobAssigner {
    * @returns the waiting list (*lane*) in which the job must wait, or undefined if a worker got it
    */
   give(job: OpenJob, dueMs: number): Lane | undefined {
-    const choices = this.#choices(job, dueMs);
+    const least = this.#leastRisk(job);
+    const isSafest = (load: Load): boolean => this.#riskOf(load, job) === least;
+    const isTolerable = (load: Load): boolean => this.#isTolerable(load, job, dueMs, least);
     const fits = (load: Load): boolean =>
       hasRoom(load) &&
+      (job.step !== "bury" || load.worker.options.deadLetters !== undefined) &&
       load.running < capacityAfter(job, load) &&
       this.#mayReduceCapacity(load, job);
 
-    for (const loads of choices) {
-      const load = leastBusy(loads, fits);
-      if (load === undefined) continue;
-      load.places = capacityAfter(job, load);
-      add(load, job.offset);
+    const chosen =
+      leastBusy(this.#loads, (load) => fits(load) && isSafest(load)) ??
+      leastBusy(this.#loads.filter(isTolerable), fits);
+    if (chosen !== undefined) {
+      chosen.places = capacityAfter(job, chosen);
+      add(chosen, job.offset);
       return undefined;
     }
 
@@ -120,53 +128,52 @@ export class JobAssigner {
     if (!isSuspect(job)) {
       return this.#loads.some((load) => isLastAttempt(job, load)) ? "lastAttempt" : "retry";
     }
-    this.#drainWorkerFor(job, choices.flat());
+    this.#drainWorkerFor(job, [
+      ...this.#loads.filter(isSafest),
+      ...this.#loads.filter(isTolerable),
+    ]);
     return "suspect";
   }
 
-  /**
-   * Returns the workers that may get a job, in up to two lists: those on which it is least likely
-   * to fail, and the riskier ones that are acceptable because the job has waited long enough.
-   */
-  #choices(job: OpenJob, dueMs: number): readonly (readonly Load[])[] {
-    if (job.step === "bury") {
-      return [this.#loads.filter(({ worker }) => worker.options.deadLetters !== undefined)];
-    }
-    if (job.failures === 0) return [this.#loads];
-
-    const risks = this.#loads.map((load) => this.#riskOf(load, job));
-    let least = Math.min(...risks);
-    for (const one of this.#brieflyUnavailable) least = Math.min(least, this.#riskOf(one, job));
-
-    const isTolerable = (load: Load, risk: number): boolean => {
-      const isLast = isLastAttempt(job, load);
-      if (risk & RISK.failing && (isLast || risk & RISK.failedJob)) return false;
-      const waitMs =
-        isLast && risk & RISK.mayBeBroken ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS;
-      return this.#isReached(dueMs + waitMs);
-    };
-
-    return [
-      this.#loads.filter((_, at) => risks[at] === least),
-      this.#loads.filter((load, at) => risks[at] !== least && isTolerable(load, risks[at] ?? 0)),
-    ];
+  #candidate(worker: JoinedWorker, isThrottled: boolean): Candidate {
+    const mayBeBroken = this.#health.hasFailedRepeatedly(worker.holder.id, false);
+    return { worker, isThrottled, retryRisk: workerRisk(isThrottled, mayBeBroken) };
   }
 
-  /** Returns the sum of the {@link RISK}s that a retry runs on this worker. */
-  #riskOf(one: Candidate, job: OpenJob): number {
-    const health = this.#health;
-    const { id } = one.worker.holder;
-    const isLast = isLastAttempt(job, one);
-    const isExcused = isLast && health.isFailing(id, true) && !health.isFailing(id);
-    const mayBeBroken =
-      health.hasFailedRepeatedly(id, isLast) ||
-      (isLast && health.isUnproven(one.worker, job.offset, this.#nowMs));
+  /** Returns the lowest risk that a job runs on any worker. */
+  #leastRisk(job: OpenJob): number {
+    let least = RISK.failedJob + RISK.mayBeBroken + RISK.failing;
+    for (const load of this.#loads) least = Math.min(least, this.#riskOf(load, job));
+    for (const one of this.#brieflyUnavailable) least = Math.min(least, this.#riskOf(one, job));
+    return least;
+  }
 
-    return (
-      (one.isThrottled || isExcused ? RISK.failing : 0) +
-      (mayBeBroken ? RISK.mayBeBroken : 0) +
-      (health.hasFailed(id, job.offset) ? RISK.failedJob : 0)
-    );
+  /** Whether a worker with more than the `least` risk may get a job, which has waited for long. */
+  #isTolerable(load: Load, job: OpenJob, dueMs: number, least: number): boolean {
+    const risk = this.#riskOf(load, job);
+    if (risk === least) return false;
+
+    const isLast = isLastAttempt(job, load);
+    if (risk & RISK.failing && (isLast || risk & RISK.failedJob)) return false;
+    const waitMs = isLast && risk & RISK.mayBeBroken ? LAST_ATTEMPT_WAIT_MS : BETTER_WORKER_WAIT_MS;
+    return this.#isReached(dueMs + waitMs);
+  }
+
+  /** Returns the sum of the {@link RISK}s that a job runs on this worker. Only a retry has any. */
+  #riskOf(one: Candidate, job: OpenJob): number {
+    if (job.step === "bury" || job.failures === 0) return 0;
+
+    const risk = isLastAttempt(job, one) ? this.#lastAttemptRisk(one, job) : one.retryRisk;
+    return risk + (this.#health.hasFailed(one.worker.holder.id, job.offset) ? RISK.failedJob : 0);
+  }
+
+  #lastAttemptRisk({ isThrottled, worker }: Candidate, { offset }: OpenJob): number {
+    const health = this.#health;
+    const { id } = worker.holder;
+    const isExcused = health.isFailing(id, true) && !health.isFailing(id);
+    const mayBeBroken =
+      health.hasFailedRepeatedly(id, true) || health.isUnproven(worker, offset, this.#nowMs);
+    return workerRisk(isThrottled || isExcused, mayBeBroken);
   }
 
   /**
@@ -199,6 +206,10 @@ export class JobAssigner {
     if (timeMs > this.#nowMs) this.nextLookMs = Math.min(this.nextLookMs, timeMs);
     return timeMs <= this.#nowMs;
   }
+}
+
+function workerRisk(isFailing: boolean, mayBeBroken: boolean): number {
+  return (isFailing ? RISK.failing : 0) + (mayBeBroken ? RISK.mayBeBroken : 0);
 }
 
 function add(load: Load, offset: number): void {

@@ -306,7 +306,7 @@ export class JobDispatcher {
     settled: (error: LogError | undefined) => void,
   ): void {
     this.#isBusy = true;
-    this.#schedule.expect(changedJobs(results, control));
+    this.#schedule.expect(changedJobs(this.#queue, results, control));
 
     const settle: AppendCallback = (result) => {
       const error = result instanceof LogError ? result : undefined;
@@ -380,11 +380,21 @@ function abandon({ count, done }: RunningCommand, error: LogError): void {
   done.reject(count > 0 ? copyError(error, { outcome: "unknown" }) : error);
 }
 
-function changedJobs(results: readonly AppendBatch[], control: QueueControl | undefined): number[] {
-  const finished = results.map(({ producer }) => producer?.sequence as number);
-  if (control?.control !== "deal") return finished;
-  const { close, give, open, release } = control;
-  const released = release.map(({ offset }) => offset);
-  const given = give.map(({ offsets }) => offsets);
-  return finished.concat(...Object.values(close), released, open, ...given);
+/** Returns the offsets of the jobs whose changes may concern the schedule. */
+function changedJobs(
+  { definition, next }: Queue,
+  results: readonly AppendBatch[],
+  control: QueueControl | undefined,
+): number[] {
+  const withResults = results.map(({ producer }) => producer?.sequence as number);
+  if (control?.control !== "deal") return withResults;
+
+  const { finished = [], ...otherwiseClosed } = control.close;
+  const released = control.release.map(({ offset }) => offset);
+  const given = control.give.map(({ offsets }) => offsets);
+  const changed = released.concat(...Object.values(otherwiseClosed), ...given);
+  if (definition.byKey) return changed.concat(withResults, finished, control.open);
+
+  // Without an order, no job waits for one that finishes. The schedule finds new jobs by itself.
+  return changed.filter((offset) => offset < next);
 }

@@ -115,7 +115,7 @@ export class JobSchedule {
    * large queue does not block the event loop.
    */
   follow(moment: Moment, maxJobs: number): void {
-    for (const [offset, keyHash] of this.#changing) this.#changed(offset, keyHash, moment);
+    this.#changing.forEach((keyHash, offset) => this.#changed(offset, keyHash, moment));
     this.#changing.clear();
     if (!this.#queue.definition.byKey) this.#keyedTo = this.#queue.next;
     if (!this.knowsAllKeys) this.#indexKeys(KEYED_PER_SCHEDULED * maxJobs);
@@ -199,7 +199,7 @@ export class JobSchedule {
     if (offset < (this.#trimmed?.logStartOffset ?? 0)) this.#trimmed = undefined;
     if (offset >= this.#keyedTo) return;
     if (job !== undefined) {
-      if (this.#isFirst(job)) this.#schedule(job, moment);
+      if (isWaiting(job) && this.#isFirst(job)) this.#schedule(job, moment);
     } else if (this.#byKey.advance(keyHash, this.#isOpen)) {
       if (this.firstOf(keyHash) === undefined) this.keys.ended(keyHash);
       this.scheduleNextOfKey(keyHash, moment);
@@ -234,7 +234,7 @@ export class JobSchedule {
 
   #fillLanes(moment: Moment, maxJobs: number): void {
     let added = 0;
-    for (const job of this.#queue.jobs.values(this.#scheduledTo)) {
+    for (const job of this.#queue.jobs.unassigned(this.#scheduledTo)) {
       if (job.offset >= this.#keyedTo) break;
       this.#scheduledTo = job.offset;
       if (added++ === maxJobs) return;
@@ -244,6 +244,7 @@ export class JobSchedule {
   }
 
   #isFirst(job: OpenJob, closed?: ReadonlySet<number>): boolean {
+    if (!this.#queue.definition.byKey) return true;
     return (this.firstOf(this.keys.hashOf(job), closed) ?? job.offset) === job.offset;
   }
 

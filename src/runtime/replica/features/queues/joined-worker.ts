@@ -142,7 +142,8 @@ export class JoinedWorker {
   /** Returns the job that `id` names, if the log says that this worker holds it. */
   held(queue: Queue, id: JobId): OpenJob | undefined {
     const job = queue.jobs.held.get(id.offset);
-    return job?.holder?.id === this.holder.id && isSame(idOf(job), id) ? job : undefined;
+    if (job?.holder?.id !== this.holder.id) return undefined;
+    return job.attempt === id.attempt && (job.step === "bury") === id.dead ? job : undefined;
   }
 
   /**

@@ -91,15 +91,9 @@ class RoundPlanner {
     // Record the outcomes first, so that no job is taken from a worker that has finished it.
     const upToDate = workers.filter((worker) => this.#takeOutcomes(worker));
 
-    const held = jobsByWorker(this.#queue);
-    const jobsOf = ({ holder }: JoinedWorker): OpenJob[] =>
-      (held.get(holder.id) ?? []).filter((job) => !this.#isChanged(job));
-    for (const worker of upToDate) {
-      this.#takeBack(
-        worker,
-        jobsOf(worker).filter(({ offset }) => !this.#unstored.has(offset)),
-      );
-    }
+    const held = jobsByWorker(this.#queue, (job) => !this.#isChanged(job));
+    const jobsOf = ({ holder }: JoinedWorker): readonly OpenJob[] => held.get(holder.id) ?? [];
+    for (const worker of upToDate) this.#takeBack(worker, jobsOf(worker));
 
     const runningOn = (worker: JoinedWorker): OpenJob[] =>
       jobsOf(worker).filter((job) => this.#usesCapacity(job, worker));
@@ -137,6 +131,7 @@ class RoundPlanner {
    * usually does not count, so that the worker can still run jobs that store no results.
    */
   #usesCapacity({ offset, step }: OpenJob, worker: JoinedWorker): boolean {
+    if (this.#released.has(offset)) return false;
     if (step === "bury") return !this.#input.space.holdsBack("dead letters");
     if (!this.#unstored.has(offset)) return true;
     return this.#unstored.size >= MAX_UNSTORED_RESULTS || !worker.hasFewOutcomes;
@@ -188,10 +183,11 @@ class RoundPlanner {
    * Takes jobs back from a worker: all of them if its lease has expired, and otherwise those that
    * have timed out or cannot be sent to it. Jobs beyond `roundJobs` wait for the next round.
    */
-  #takeBack(worker: JoinedWorker, jobs: readonly OpenJob[]): void {
+  #takeBack(worker: JoinedWorker, held: readonly OpenJob[]): void {
     const { records, roundJobs } = this.#input;
     const { delivered, holder, isLost, options } = worker;
-    let running = jobs.filter(({ offset }) => delivered.has(offset)).length;
+    const jobs = held.filter(({ offset }) => !this.#unstored.has(offset));
+    let running = isLost ? jobs.filter(({ offset }) => delivered.has(offset)).length : 0;
     const ranAlone = running === 1;
 
     for (const job of jobs) {
@@ -295,10 +291,13 @@ class RoundPlanner {
 }
 
 /** Returns the jobs that workers hold, by the ids of the workers. */
-export function jobsByWorker({ jobs }: Queue): ReadonlyMap<number, readonly OpenJob[]> {
+export function jobsByWorker(
+  { jobs }: Queue,
+  isWanted?: (job: OpenJob) => boolean,
+): ReadonlyMap<number, readonly OpenJob[]> {
   const held = new Map<number, OpenJob[]>();
   for (const job of jobs.held.values()) {
-    if (job.holder === undefined) continue;
+    if (job.holder === undefined || isWanted?.(job) === false) continue;
     const own = held.get(job.holder.id);
     if (own === undefined) held.set(job.holder.id, [job]);
     else own.push(job);

@@ -64,11 +64,13 @@ describe("Beside thousands of waiting jobs", () => {
     worker.report(0, "refused");
     await settle();
     using looks = vi.spyOn(OpenJobs.prototype, "get");
-    using walks = vi.spyOn(OpenJobs.prototype, "values");
+    using walks = vi.spyOn(OpenJobs.prototype, "unassigned");
+    using fullWalks = vi.spyOn(OpenJobs.prototype, "values");
     await add(1, () => "healthy");
     expect(worker.seen).toEqual(["0#1", "5000#1"]);
     expect(looks.mock.calls.length).toBeLessThan(20);
     expect(walks.mock.calls).toEqual([[5000]]);
+    expect(fullWalks).not.toHaveBeenCalled();
   });
 
   it("jobs that fall due out of order do not make the leader look at their batch", async () => {

@@ -262,9 +262,11 @@ async function workOn(
   stopAtSignals(stop, processes);
 
   const input = { queue: name, log: source ?? log.name, asJson: args.jobJson };
+  // Each reading of `process.env` calls native code for every variable.
+  const env = { ...process.env };
   const handle = async (job: Job): Promise<readonly AppendInput[]> => {
     try {
-      const stdout = await processes.run(jobInputOf(job, input), job.offset, job.signal);
+      const stdout = await processes.run(jobInputOf(job, input, env), job.offset, job.signal);
       return await resultsIn(stdout, args);
     } catch (thrown) {
       throw thrown instanceof CommandFailure ? errorForExitCode(thrown, job, args) : thrown;

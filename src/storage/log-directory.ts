@@ -21,7 +21,6 @@ import {
   STATE_MARK_FILE,
 } from "./disk/layout.ts";
 import {
-  createFiles,
   type PairedRecord,
   readRecordPair,
   type RecordPair,
@@ -97,8 +96,6 @@ interface Found extends Pick<Records, "identity" | "notes" | "space" | "storedJo
    * True if the node cannot have voted or appended yet. A missing hard state is then a fresh one.
    */
   readonly unused: boolean;
-  /** True if the caller has just made the directory, which holds nothing but the identity. */
-  readonly isNew?: boolean;
 }
 
 /**
@@ -118,22 +115,14 @@ export async function openLogDirectory(
   found: Found,
   options: LogOptions,
 ): Promise<LogDirectory> {
-  const { identity, unused, isNew = false, space, notes, storedJournal } = found;
+  const { identity, hardStatePair, unused, space, notes, storedJournal } = found;
   const names = found.names ?? (await fileSystem.list(path)) ?? [];
   if (names.includes(REMOTE_CACHE_DIRECTORY)) {
     await emptyBlockCache(fileSystem, join(path, REMOTE_CACHE_DIRECTORY));
   }
 
-  let { hardStatePair } = found;
-  let disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
-  if (isNew) {
-    disksPair = await createFiles(fileSystem, disksPair);
-    hardStatePair = await createFiles(fileSystem, hardStatePair);
-    // This call syncs `path`, and so makes the names of all four files durable too.
-    await fileSystem.makeDirectory(join(path, LOG_DIRECTORY));
-  }
-
   const held = progressOf(hardStatePair);
+  const disksPair = await readRecordPair(fileSystem, path, KNOWN_DISKS_FORMAT, names);
   const disks = await openKnownDisks(fileSystem, disksPair, identity.current, held, notes);
   const hardState = await HardStateStore.open(fileSystem, hardStatePair, unused, notes);
   const checkpoints = await CheckpointStore.open(fileSystem, join(path, SNAPSHOT_DIRECTORY), notes);
@@ -150,7 +139,7 @@ export async function openLogDirectory(
     hasStateMark: names.includes(STATE_MARK_FILE),
     async openLog(listener) {
       assert(log === undefined, "the log is opened once");
-      log = await openLog(fileSystem, path, records, listener, { ...options, isNew });
+      log = await openLog(fileSystem, path, records, listener, options);
       return log;
     },
     /** Closes the log first, because the log writes to the journal and the hard state. */
@@ -172,7 +161,7 @@ async function openLog(
   directory: string,
   { identity, hardState, checkpoints, journal, storedJournal, notes, space }: Records,
   listener: LogListener,
-  { cacheBytes, budgets, isNew }: LogOptions & { readonly isNew: boolean },
+  { cacheBytes, budgets }: LogOptions,
 ): Promise<WriteAheadLog> {
   const { cluster } = identity.current;
   assert(cluster !== undefined, "the log is opened once the cluster is known");
@@ -187,7 +176,7 @@ async function openLog(
     await hardState.update({ ...manifest, ...(await storedJournal.guessUse(place)) });
   }
 
-  const left = isNew ? undefined : await storedJournal.groupsOf(place, hardState.current);
+  const left = await storedJournal.groupsOf(place, hardState.current);
   // All logs share one journal, so only the default log warns if the journal is corrupt. Otherwise
   // the warning would be repeated for each log.
   if (place.logId === DEFAULT_LOG.id && left !== undefined) notes.push(...corruptionNotes(left));
@@ -205,12 +194,11 @@ async function openLog(
     checkpoints,
     notes,
     left,
-    isNew,
     cacheBytes,
     budgets,
     journal: new LogJournal(journal, place.logId, hardState),
   });
-  if (!isNew) await recordRecovered(fileSystem, place, hardState);
+  await recordRecovered(fileSystem, place, hardState);
 
   const { term } = log.tail.last;
   // Entries of a new term may become durable before the term does. In that case the node has not

@@ -197,9 +197,8 @@ export class NamedDirectories {
 
     const listed = await fileSystem.list(path);
     const names = listed ?? [];
-    const isNew = listed === undefined;
     if (founding === undefined && !isUsed(names)) throw await this.#missingLog(path);
-    if (isNew) await fileSystem.makeDirectory(path);
+    if (listed === undefined) await fileSystem.makeDirectory(path);
     // A process that was killed may have made the directory without syncing its name.
     else if (founding !== undefined) await fileSystem.syncDirectory(directoryOf(path));
 
@@ -223,7 +222,7 @@ export class NamedDirectories {
       );
     }
 
-    const records = { identity: withDiskOf(this.#root, identity), hardStatePair, unused, isNew };
+    const records = { identity: withDiskOf(this.#root, identity), hardStatePair, unused };
     const opened = await openLogDirectory(
       fileSystem,
       path,

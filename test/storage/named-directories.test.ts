@@ -2,14 +2,11 @@ import { describe, expect, it } from "vitest";
 import { MAX_LOGS } from "../../src/common/limits.ts";
 import { newLogId } from "../../src/common/log-id.ts";
 import { seededRandom } from "../../src/common/ports.ts";
-import { ALL_LOST, everyBoundary, SimDisk } from "../../src/sim/disk/index.ts";
+import { ALL_LOST, SimDisk } from "../../src/sim/disk/index.ts";
 import { openDataDirectory, withNewDisk } from "../../src/storage/data-directory.ts";
-import type { FileSystem } from "../../src/storage/disk/file-system.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../src/storage/disk/log-list.ts";
 import { writeRecord } from "../../src/storage/disk/paired-record.ts";
 import { NamedDirectories } from "../../src/storage/named-directories.ts";
-import { A, JournalNode } from "./journal/support/journal-node.ts";
-import { fewOutcomes } from "./support/few-outcomes.ts";
 
 const ID = "1-9f2c4be01a7d3355";
 const cluster = { clusterId: "c1", voters: [{ nodeId: "n1", diskId: "d1" }], formed: true };
@@ -32,61 +29,7 @@ async function start(disk, forgot) {
   await directories.open(ID, directories.idsOf("ready").length === 0 ? founding : undefined);
 }
 
-/** Creates a log, and appends one entry to its segment and one to the journal. */
-async function createAndAppend(node: JournalNode): Promise<void> {
-  await node.open(A);
-  for (let entries = 0; entries < 2; entries++) {
-    node.log(A).append(20);
-    await node.settle();
-  }
-}
-
 describe("the directory of a new log", () => {
-  it("takes only the syncs that its promises need", async () => {
-    const disk = new SimDisk();
-    const node = await new JournalNode(disk.mount()).start();
-    await node.named.add([A]);
-    const before = disk.operations.length;
-
-    await createAndAppend(node);
-
-    const synced = disk.operations
-      .slice(before)
-      .filter(({ label }) => label.startsWith("sync"))
-      .map(({ label }) => label.split("/").at(-1)?.replace(/^0+\./, "."));
-    expect(synced).toEqual([
-      ...["logs", A, "identity.0", "identity.1"],
-      ...[A, "disks.0", "disks.1", "hard-state.0", "hard-state.1"],
-      ...["log-list.0", "log-list.1"],
-      // One update of the hard state names both the first segment and the journal.
-      ...[".index", ".log", "log", "hard-state.0", "hard-state.1"],
-      ...[".log", ".index", "journal"],
-    ]);
-  });
-
-  it("keeps its promises, and its node's vote, after a crash at any step", async () => {
-    const from = new SimDisk();
-    await (await new JournalNode(from.mount()).start()).named.createList();
-    from.kill();
-    const run = async (fileSystem: FileSystem, noted: { node?: JournalNode }) => {
-      noted.node = new JournalNode(fileSystem);
-      await createAndAppend(await noted.node.start());
-    };
-    const isOfLog = (label: string) => /logs|log-list/.test(label);
-
-    let crashes = 0;
-    for await (const stopped of everyBoundary(() => ({}), run, from, isOfLog)) {
-      const { node: killed }: { node?: JournalNode } = stopped.notes;
-      for (const { disk, label } of fewOutcomes(stopped.disk)) {
-        const node = await new JournalNode(disk.mount(), killed?.promises).start();
-        expect(node.forgot, `${stopped.label}, ${label}`).toEqual([]);
-        if (node.logs.has(A)) expect(node.log(A).directory.hardState.trusted).toBe(true);
-        crashes++;
-      }
-    }
-    expect(crashes).toBeGreaterThan(200);
-  });
-
   it("survives a power loss after a kill at any step of its creation", async () => {
     let step = 1;
     for (; ; step++) {

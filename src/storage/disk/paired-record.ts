@@ -13,8 +13,6 @@ export interface RecordPair<T> {
   readonly format: RecordFormat<T>;
   readonly paths: readonly [string, string];
   readonly files: readonly [RecordFile<T>, RecordFile<T>];
-  /** The open files, if {@link createFiles} has made them. */
-  readonly created?: readonly [File, File];
 }
 
 type Valid<T> = Extract<RecordFile<T>, { kind: "valid" }>;
@@ -134,10 +132,7 @@ export class PairedRecord<T> {
     fresh: T,
   ): Promise<PairedRecord<T>> {
     const found = winnerOf(pair);
-    const files = pair.created ?? (await openBoth(fileSystem, pair));
-    // The names of both files are durable before either is written.
-    if (pair.created === undefined) await fileSystem.syncDirectory(pair.directory);
-
+    const files = await openBoth(fileSystem, pair);
     const begin = found ?? { kind: "valid", generation: 0, value: fresh };
     const record = new PairedRecord(pair.format, files, begin);
 
@@ -214,21 +209,10 @@ function filesToRepair<T>({ files: [first, second] }: RecordPair<T>): readonly (
   return first.generation > second.generation ? [0, 1] : [1];
 }
 
-/**
- * Creates the empty files of a new record, so that several records can share one sync of their
- * directory. The caller must sync it before it gives the result to {@link PairedRecord.open}.
- */
-export async function createFiles<T>(
-  fileSystem: FileSystem,
-  pair: RecordPair<T>,
-): Promise<RecordPair<T>> {
-  return { ...pair, created: await openBoth(fileSystem, pair) };
-}
-
-/** Opens or creates both files. */
+/** Opens or creates both files. Their names are durable before either is written. */
 async function openBoth<T>(
   fileSystem: FileSystem,
-  { format, paths, files }: RecordPair<T>,
+  { directory, format, paths, files }: RecordPair<T>,
 ): Promise<readonly [File, File]> {
   const { fileBytes } = format;
   const open = async (which: 0 | 1) => {
@@ -241,7 +225,9 @@ async function openBoth<T>(
     return file;
   };
 
-  return [await open(0), await open(1)];
+  const opened = [await open(0), await open(1)] as const;
+  await fileSystem.syncDirectory(directory);
+  return opened;
 }
 
 /**

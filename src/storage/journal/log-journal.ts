@@ -2,7 +2,6 @@ import { assert } from "../../common/assert.ts";
 import { MAX_JOURNALED_GROUP_BYTES } from "../../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { HardStateStore } from "../disk/hard-state.ts";
-import type { JournalRecord } from "../log/segment-files.ts";
 import { groupBytes } from "./format.ts";
 import type { JournalUser } from "./slot-pins.ts";
 import type { NewGroup } from "./journal-writer.ts";
@@ -44,20 +43,6 @@ export class LogJournal implements JournalUser {
     assert(writer !== undefined, "a group goes only to a journal that takes it");
     if (this.#hasJoined) return writer.write(this, group);
     return this.#join(writer.ring.id).then(() => writer.write(this, group));
-  }
-
-  /**
-   * Joins the journal ahead of the first group, for a caller that updates the hard state anyway.
-   * @returns what that update must record before the next {@link write}, if anything.
-   */
-  joinEarly(): JournalRecord | undefined {
-    const journalId = this.#node.writer?.ring.id;
-    if (journalId === undefined) return undefined;
-    if (journalId === this.#hardState.current.journalId) return undefined;
-
-    this.#hasJoined = true;
-    this.#node.join(this.logId);
-    return { journalId };
   }
 
   /**

@@ -29,11 +29,6 @@ export interface ResetRecord {
   readonly compactedTo?: LogIndex;
 }
 
-/** The field of the hard state that names the journal. */
-export interface JournalRecord {
-  readonly journalId: number;
-}
-
 /**
  * The files of the segments in `log/`. Creates, cuts and removes them in the order that keeps the
  * log recoverable after a crash at any point (docs/internals/crash-safety.md). Here, the manifest
@@ -64,9 +59,8 @@ export class SegmentFiles {
   /**
    * Creates the files of a segment, and then records it in the manifest. Frames may be written only
    * after that.
-   * @param recorded further fields of the hard state, which share the write of the manifest
    */
-  async create(stem: string, start: SegmentStart, recorded?: JournalRecord): Promise<FilePair> {
+  async create(stem: string, start: SegmentStart): Promise<FilePair> {
     const files = await this.#createPair(stem, start);
     const { baseOffset, firstIndex } = start;
     const activeSegment = { baseOffset, firstIndex };
@@ -74,7 +68,7 @@ export class SegmentFiles {
     // Write `firstSegment` only if it is unset, because a concurrent removal of a prefix may be
     // about to change it.
     const first = hardState.current.firstSegment === undefined;
-    const patch = { ...recorded, ...(first && { firstSegment: activeSegment }), activeSegment };
+    const patch = first ? { firstSegment: activeSegment, activeSegment } : { activeSegment };
     await hardState.update(patch);
     return files;
   }
@@ -204,7 +198,8 @@ export class SegmentFiles {
 
   async #createPair(stem: string, start: SegmentStart): Promise<FilePair> {
     const index = await this.createIndex(stem);
-    await index.writeAndSync([encodeIndexHeader(start)], 0);
+    await index.write([encodeIndexHeader(start)], 0);
+    await index.sync();
     const log = await this.fileSystem.open(this.logPath(stem), "create", "synced");
     await log.sync();
     await this.fileSystem.syncDirectory(this.#directory);

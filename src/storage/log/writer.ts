@@ -265,7 +265,7 @@ export class LogWriter {
   async #roll(segment: OpenSegment): Promise<FilePair> {
     await this.#move();
     await this.#indexEntries.idle();
-    const files = await this.#files.create(segment.stem, segment.start, this.#journal?.joinEarly());
+    const files = await this.#files.create(segment.stem, segment.start);
     segment.files = files;
     this.#listener.segmentRolled(segment.status());
     return files;

@@ -51,8 +51,6 @@ interface SegmentedLogOptions {
   readonly notes: string[];
   /** What a process that crashed has left in the journal for this log. */
   readonly left?: UnflushedGroups | undefined;
-  /** True if the caller has just made the folder, so that there is nothing to recover. */
-  readonly isNew?: boolean;
   /** The size of the cache of the newest frames. The default is {@link MAX_TAIL_CACHE_BYTES}. */
   readonly cacheBytes?: number | undefined;
   /** If omitted, every group goes straight into its segment. */
@@ -70,15 +68,8 @@ interface SegmentedLogOptions {
 export async function openSegmentedLog(options: SegmentedLogOptions): Promise<WriteAheadLog> {
   const { fileSystem, directory, hardState, chainSeed, listener, checkpoints, notes } = options;
   const disk = new SegmentFiles(fileSystem, directory, hardState, options.budgets);
-  const { cacheBytes = MAX_TAIL_CACHE_BYTES, journal } = options;
-
-  if (options.isNew === true) {
-    const start = logOrigin(chainSeed);
-    const empty = new LogContents(start, [], new TermRuns(start.last), [], cacheBytes);
-    return new WriteAheadLog(empty, disk, listener, checkpoints, journal);
-  }
-
   await fileSystem.makeDirectory(directory);
+
   const { reset } = hardState.current;
   if (reset !== undefined) {
     const { log, index } = await disk.finishReset(reset);
@@ -98,7 +89,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
       origin: await startOfLog(hardState.current, checkpoints),
       disk,
       notes,
-      cacheBytes,
+      cacheBytes: options.cacheBytes ?? MAX_TAIL_CACHE_BYTES,
     });
   let recovered = await recover();
 
@@ -112,7 +103,7 @@ export async function openSegmentedLog(options: SegmentedLogOptions): Promise<Wr
     for (const entry of corrupt) recovered.faults.add(entry);
   }
 
-  return new WriteAheadLog(recovered, disk, listener, checkpoints, journal);
+  return new WriteAheadLog(recovered, disk, listener, checkpoints, options.journal);
 }
 
 interface RecoveryOptions extends SegmentScanOptions {

@@ -78,9 +78,6 @@ describe("a node with many logs", () => {
     // The leaders keep segments for a follower that was heard lately.
     await simulation.runFor(12_000);
     await cluster.restarted(behind);
-    // The transfers must last long enough to meet.
-    const slow = { effect: "slow", delayMs: 200, times: 8 } as const;
-    behind.disk.fault({ ...slow, operation: "write", path: /snapshots/ });
     await reached("n3", 6);
     await simulation.runFor(2000);
 

@@ -29,11 +29,8 @@ function filesWithSecret(disk: SimDisk): readonly string[] {
 async function nodeWithSecret(id: LogId = A, slots = 128) {
   const disk = new SimDisk();
   const node = await newNode(disk, [A, B], slots);
-  // The first group gets a record of its own, and the others wait for the next one.
-  const [first = DEFAULT, other = B] = [DEFAULT, A, B].filter((one) => one !== id);
-  node.log(first).append(100);
   node.log(id).appendText(SECRET);
-  await node.append(100, id, other);
+  await node.append(100, DEFAULT, A, B);
   expect(filesWithSecret(disk)).toEqual([JOURNAL]);
   return { disk, node };
 }

@@ -33,8 +33,7 @@ function withSlowIndex(beneath: FileSystem, released: Promise<void>): FileSystem
       const writeAndSync = file.writeAndSync.bind(file);
       if (name.endsWith(".index")) {
         file.writeAndSync = async (chunks, position) => {
-          // The header is written when the segment is created.
-          if (position > 0) await released;
+          await released;
           await writeAndSync(chunks, position);
         };
       }

@@ -84,9 +84,9 @@ describe("what one of many logs costs a node", () => {
     for (const { elections } of [created, restarted]) expect(elections * NODES).toBeCloseTo(1);
     expect(created.handshakes).toBeLessThanOrEqual(6);
     expect(restarted.handshakes).toBeLessThanOrEqual(6);
-    expect(created.flushes).toBeLessThanOrEqual(31);
+    expect(created.flushes).toBeLessThanOrEqual(36);
     expect(restarted.flushes).toBeLessThanOrEqual(36);
-    expect(created.fileCalls).toBeLessThanOrEqual(110);
+    expect(created.fileCalls).toBeLessThanOrEqual(120);
     // This includes moving the entries out of the journal, and opening files that the pool closed.
     expect(restarted.fileCalls).toBeLessThanOrEqual(180);
   });

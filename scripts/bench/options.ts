@@ -35,8 +35,8 @@ Measures a running cluster of three nodes.
   --disk KIND       an emulated disk for each node of each system: slow has flushes of 3 ms,
                     narrow writes 125 MB/s, and slow-narrow has both; it needs root on Linux
   --against DIR     the nodes of another built checkout take turns too; this and --disk are for
-                    the benchmarks with a *, except machine-…; --disk is also for open-appends,
-                    and --against for open-read
+                    the benchmarks with a *, except machine-…, and for logs-start; --disk is also
+                    for open-appends, and --against for open-read
   --out FILE        write the figures to FILE as JSON
   --json            print the figures as JSON instead of a table
   --compare FILE    compare with an earlier --out; the exit code is 1 if a figure got worse
@@ -161,6 +161,7 @@ export function parseBenchOptions(argv: readonly string[]): BenchOptions {
   const fits = (name: BenchmarkName): boolean =>
     !needsContests ||
     (isContest(name) && !comparesLibraries(name)) ||
+    name === "logs-start" ||
     (name === "open-appends" && values.against.length === 0) ||
     (name === "open-read" && values.disk === undefined);
   const unfit = named?.find((name) => !fits(name));

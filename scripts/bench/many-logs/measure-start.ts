@@ -3,7 +3,7 @@ import { runScript } from "../child.ts";
 import { cpuTimesUs } from "../cpu-time.ts";
 import type { Figure } from "../figure.ts";
 import type { BenchOptions } from "../options.ts";
-import { BALSA, measureInTurn, type Running, type Subject } from "../peers/subjects.ts";
+import { BALSA, balsaIn, measureInTurn, type Running, type Subject } from "../peers/subjects.ts";
 import type { Step } from "./logs-load.ts";
 
 const LOGS = 100;
@@ -20,7 +20,7 @@ export const CREATION = `${LOGS} logs: ${ROWS[0].what}`;
 
 type Measured = Readonly<Record<(typeof ROWS)[number]["key"], number>>;
 
-interface Options extends Pick<BenchOptions, "names" | "directory" | "rounds"> {
+interface Options extends Pick<BenchOptions, "against" | "names" | "directory" | "rounds"> {
   readonly nodeFlags: (name: string) => readonly string[];
 }
 
@@ -42,17 +42,25 @@ export async function measureLogsStart(
 ): Promise<readonly Figure[]> {
   if (!options.names.has("logs-start")) return [];
   const peers = others.filter(({ name }) => name.startsWith("NATS"));
-  const [balsa, nats] = await measureInTurn([BALSA, ...peers], options, measureCluster);
-  return ROWS.map(({ key, what, goal }) => ({
-    name: "logs-start",
-    what: `${LOGS} logs: ${what}`,
-    unit: "ms",
-    better: "lower",
-    // The goal is a ratio, so it does not apply without NATS.
-    ...(nats !== undefined && { goal, against: nats.name }),
-    rounds: (balsa?.rounds ?? []).map((own, round) => ({
-      value: own[key],
-      ...(nats !== undefined && { against: nats.rounds[round]?.[key] ?? NaN }),
-    })),
-  }));
+  const checkouts = await Promise.all(options.against.map(balsaIn));
+  const subjects = [BALSA, ...peers, ...checkouts];
+  const [balsa, ...rivals] = await measureInTurn(subjects, options, measureCluster);
+
+  return ROWS.flatMap(({ key, what, goal }): readonly Figure[] => {
+    const rounds = (balsa?.rounds ?? []).map((own) => ({ value: own[key] }));
+    const title = `${LOGS} logs: ${what}`;
+    const alone: Figure = { name: "logs-start", what: title, unit: "ms", better: "lower", rounds };
+    if (rivals.length === 0) return [alone];
+
+    return rivals.map((rival, at) => ({
+      ...alone,
+      // The goal is a ratio to NATS.
+      ...(at < peers.length ? { goal } : { what: `${title}, beside ${rival.name}` }),
+      against: rival.name,
+      rounds: rounds.map(({ value }, round) => ({
+        value,
+        against: rival.rounds[round]?.[key] ?? NaN,
+      })),
+    }));
+  });
 }

@@ -46,6 +46,7 @@ describe("other systems beside Balsa", () => {
       new Set([
         "cold-append",
         "large-append",
+        "large-rate",
         "quiet-log",
         "delivery",
         "linearizable-get",

@@ -73,7 +73,7 @@ export interface BenchOptions {
   readonly features: FeatureOptions | undefined;
   /** Whether to measure other systems, too. */
   readonly peers: boolean;
-  /** Whether to print the README's table. */
+  /** Whether to print the table of the headlines. */
   readonly headlines: boolean;
   /** The number of leaders to kill for `failover`. */
   readonly kills: number;

@@ -14,7 +14,6 @@ export const RUN_ELSEWHERE: Exceptions = {
     "&& npm start": ".ci/run",
     "&& npm test": ".ci/run",
     "kill leader": README,
-    "snapshot trigger": README,
   },
   "docs/guide/state-machine.md": { "node accounts.mjs": "test/manual/programs.system.test.ts" },
   "docs/guide/grpc.md": { "pip install": PYTHON, "4-worker.py": PYTHON },

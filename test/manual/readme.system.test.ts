@@ -103,7 +103,7 @@ async function builtClone(): Promise<GuideFolder> {
 
 /** Returns a block of the README with timeouts that suffice for an election on a busy machine. */
 function commandsWith(words: string): string {
-  const waiting = /balsa (append|tail|wait|status|(log|segments|snapshot) \w+)/g;
+  const waiting = /balsa (append|tail|status)/g;
   return blockWith(README, words).replace(waiting, "$& --timeout 3m");
 }
 
@@ -125,10 +125,6 @@ describe.runIf(process.platform === "linux")("The README runs in a real terminal
     expect(await folder.run("balsa tail -o start -e --timeout 3m")).toBe(
       "hello, raft\nstill here\n",
     );
-
-    const compacted = await second.run(commandsWith("snapshot trigger"));
-    expect(compacted).toMatch(/^n\d freed .*: it (deleted|keeps) [23] segments /m);
-    expect(compacted).toMatch(/^11 12$/m);
 
     // `npm start` needs no flags for these faults.
     expect(await folder.run("balsa cluster isolate n3; balsa cluster heal")).toContain("no longer");

@@ -268,9 +268,12 @@ describe("a project with the package of a checkout that was not built", () => {
     expect(timeline).toContain("/project/node_modules/balsa/bin/balsa view --open ");
   });
 
-  it.runIf(canUnshare)("runs the README's program that opens a folder, offline", async () => {
-    const { text } = blocksOf("README.md").find((block) => block.text.includes("balsa/node"))!;
-    await writeFile(join(project, "open.mjs"), text);
+  it.runIf(canUnshare)("runs a program that opens a folder, offline", async () => {
+    const program = `import { open } from "balsa/node";
+      await using log = await open("./orders");
+      const { offset } = await log.producer().append({ value: "order 1" });
+      console.log(await log.read(offset));`;
+    await writeFile(join(project, "open.mjs"), program);
     const words = [...NO_NETWORK, "node", "open.mjs"];
 
     for (const offset of [0, 1]) {

@@ -31,18 +31,12 @@ const PLAIN = [
   "docs/guide/retention.md",
   "docs/reference/maelstrom.md",
 ];
-const WITH_TLS = [
-  "docs/guide/tls.md",
-  "docs/guide/rights.md",
-  "docs/guide/certificates.md",
-  "docs/guide/backups.md",
-];
+const WITH_TLS = ["docs/guide/tls.md", "docs/guide/rights.md", "docs/guide/backups.md"];
 
 /** Each of these pages starts its own cluster. The pattern shows that its task was done. */
 const ALONE = {
   "docs/guide/remote-storage.md": /^5000$/m,
   "docs/guide/encryption.md": /^not found in the files$/m,
-  "docs/guide/resizing.md": /^n4 +voter /m,
 };
 
 /** These blocks continue the cluster with TLS, although their pages are about the plain one. */
@@ -76,6 +70,7 @@ describe("the commands of the manual", () => {
     expect(printed).toMatch(/^hello\nhello again$/m);
     expect(printed).toContain('"key":"o-1","value":"42"');
     expect(printed).toMatch(/^n1 +voter .*\nn2 +voter .*\nn4 +voter /m);
+    expect(printed).toMatch(/^n5 +voter /m);
     expect(printed).toMatch(/^http:.*#live&token=/m);
     expect(printed).toContain('"type":"log_append_ok"');
   });

@@ -52,11 +52,12 @@ const NEWEST =
 
 /** No test runs these blocks as they are written. The note says why. */
 export const NOT_RUN: Exceptions = {
-  "docs/guide/containers.md": {
+  "docs/guide/deploy.md": {
+    useradd: ROOT,
+    "systemctl enable": ROOT,
     "docker run": "It pulls from Docker Hub, and writes to the user's image and volume `balsa`.",
     "docker compose": "It needs Compose and Docker Hub. test/containers uses the file's settings.",
   },
-  "docs/guide/deploy.md": { useradd: ROOT, "systemctl enable": ROOT },
   "docs/guide/kafka.md": { mvn: "It needs a JDK and Maven, which CI does not install." },
   "docs/guide/labs.md": { "start vote": LAB, "check vote": LAB, "watch vote": LAB },
   "docs/guide/log-lab.md": { "start log": LAB },

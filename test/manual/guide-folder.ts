@@ -18,9 +18,9 @@ import { BALSA } from "../cli/run-balsa.ts";
 import { IS_SECOND_TIER } from "../support/seed.ts";
 import { eventually } from "../support/until.ts";
 
-/** The ports of n1 to n4 for clients, peers, HTTP and Kafka, and the port of the bank. */
+/** The ports of n1 to n5 for clients, peers, HTTP and Kafka, and the port of the bank. */
 const DEFAULT_PORTS = [7100, 7200, 7300, 7500]
-  .flatMap((base) => [1, 2, 3, 4].map((node) => base + node))
+  .flatMap((base) => [1, 2, 3, 4, 5].map((node) => base + node))
   .concat(8080);
 
 const PORT = new RegExp(`\\b(${DEFAULT_PORTS.join("|")})\\b`, "g");

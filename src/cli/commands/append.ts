@@ -174,7 +174,12 @@ export const append = defineCommand({
     "Each value, or each line of stdin, becomes one record. A line ends with \\n or \\r\\n\n" +
     "and has no byte order mark; its other bytes are kept. A record counts as appended when\n" +
     "it is synced on a majority of the nodes. Leaders may be killed meanwhile: nothing is\n" +
-    "lost, nothing is written twice.",
+    "lost, nothing is written twice.\n\n" +
+    "UTF-16 with a byte order mark becomes UTF-8. Input with a zero byte near its start is\n" +
+    "taken as binary, as with -D '\\n'. With -K or --csv, blank rows are skipped, and a\n" +
+    "malformed row ends the command with exit code 3.\n\n" +
+    "With --csv, a repeated header is skipped. If the header has blanks around its names,\n" +
+    "the blanks around all cells are left out, except those within quotes.",
   positionals,
   flags,
   refuses: [

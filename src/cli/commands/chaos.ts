@@ -34,7 +34,13 @@ export const run = defineCommand({
     "could not be checked.\n\n" +
     "A command after -- starts at the first fault, without a shell, and has the default log to\n" +
     "itself. BALSA_ENDPOINTS, BALSA_HTTP_ENDPOINTS and BALSA_KAFKA_ENDPOINTS give it the nodes\n" +
-    "as host:port,host:port,… The run ends with the command, and exits with 1 if that fails.",
+    "as host:port,host:port,… The run ends with the command, and exits with 1 if that fails.\n\n" +
+    "The command finds balsa on its PATH, and gets no variables with credentials or a\n" +
+    "context. It must leave the logs chaos-* alone. With --json, its stdout goes to stderr,\n" +
+    "and the key command of the report says how it ended. When the run ends, its process\n" +
+    "group gets SIGTERM, and SIGKILL two seconds later.\n\n" +
+    "The first exit code that applies counts: 10, 124, 1, 9. The nodes' data is kept except\n" +
+    "with 9, which also means that there was no fault.",
   positionals: {
     scenario: {
       required: true,

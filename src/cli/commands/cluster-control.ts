@@ -142,7 +142,9 @@ const momentFlags = {
 
 const MOMENT_DETAILS =
   "--at needs `npm start` or `balsa cluster up --faults`. Name one node, or leader, or any for\n" +
-  "the first node that gets there. The moments are:\n" +
+  "the first node that gets there. Ctrl-C or --timeout disarms the failpoint. With --detach,\n" +
+  "it stays armed until it fires, even if the node restarts. A node has no failpoints if\n" +
+  "its line in the Procfile replaces NODE_OPTIONS. The moments are:\n" +
   MOMENT_NAMES.map((name, at) => (at % 4 === 3 ? `  ${name}\n` : `  ${name}`))
     .join("")
     .trimEnd();
@@ -256,7 +258,9 @@ export const resume = defineCommand({
 export const isolate = defineCommand({
   details:
     "Needs a cluster of `npm start` or `balsa cluster up --faults`. Each named node is cut\n" +
-    "off from all others until `balsa cluster heal`, even if it restarts. Clients still reach it.",
+    "off from all others until `balsa cluster heal`, even if it restarts. Clients still reach it.\n\n" +
+    "A cut link leads into a proxy in the supervisor, which must have started every member.\n" +
+    "While a node is isolated, a rolling restart and a chaos run fail.",
   positionals: nodePositional,
   flags: nodeFlags,
   examples: [

@@ -53,7 +53,10 @@ export const up = defineCommand({
   details:
     "Prints one line for each change of state until Ctrl-C, which stops every node in good\n" +
     "order. A node that is killed or crashes stays down until `balsa cluster restart`. The JSON\n" +
-    "logs of the nodes go to node.ndjson in their data directories.",
+    "logs of the nodes go to node.ndjson in their data directories.\n\n" +
+    "A BALSA_* variable with a setting counts for all nodes, and .env is not read. With\n" +
+    "--detach, the output goes to data/supervisor.log. The nodes stop if the supervisor is\n" +
+    "killed; a paused one stays until the next `balsa cluster up` or `balsa cluster down`.",
   flags: {
     ...procfileFlag,
     detach: {

@@ -40,7 +40,9 @@ export const dump = defineCommand({
     "With --hexdump every byte is printed beside its meaning: frames with their payloads and\n" +
     "the footer of a sealed segment or a compacted file, checkpoints and manifests, or the\n" +
     "entries of an .index file that is named.\n\n" +
-    "Encrypted records are printed only with the keys of the nodes.",
+    "Encrypted records are printed only with the keys of the nodes.\n\n" +
+    "The newest entries of a running or crashed node may be only in its journal. They are\n" +
+    "included unless you name a single file.",
   positionals: {
     path: {
       many: true,

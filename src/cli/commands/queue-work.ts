@@ -180,10 +180,28 @@ export const work = defineCommand({
   details:
     "The command runs once for each job, without a shell, and reads the job's value from stdin.\n" +
     "Exit code 0 finishes the job. Otherwise the job has failed, and the queue keeps the error\n" +
-    "from stderr. The command gets the variables JOB_OFFSET, JOB_ATTEMPT and JOB_KEY, and\n" +
-    "more: see docs/reference/cli.md.\n\n" +
-    "All workers of a queue must give the same --source and --order. Ctrl-C or SIGTERM lets the\n" +
-    "running commands finish, and a second signal ends them.",
+    "from stderr. It inherits the worker's environment, but not its flags, and also gets:\n\n" +
+    "  JOB_QUEUE, JOB_LOG          the names of the queue and of the log that has the job\n" +
+    "  JOB_PARTITION, JOB_OFFSET   the place of the job's record\n" +
+    "  JOB_TIMESTAMP               its time, in milliseconds since 1970\n" +
+    "  JOB_KEY, JOB_HEADERS        its key, if it has one, and its headers as a JSON object\n" +
+    "  JOB_TOMBSTONE               1, only if the record has no value\n" +
+    "  JOB_ATTEMPT, JOB_RUN_ID     the number of this attempt, from 1, and a random id for it\n" +
+    "  JOB_OMITTED                 the variables that were left out: they are not UTF-8, have\n" +
+    "                              a zero byte or exceed 32 KiB; use --job-json instead\n\n" +
+    "With --source, each line that the command prints becomes a record. More than 4 MiB or\n" +
+    "65536 records fail the job. All workers of a queue must give the same --source and\n" +
+    "--order.\n\n" +
+    "When a job fails, times out or is taken from this worker, its process group gets\n" +
+    "SIGTERM, and SIGKILL two seconds later. No worker gets the job or, with --order key,\n" +
+    "the later jobs of its key until then, unless the job was dropped or the lease has\n" +
+    "ended.\n\n" +
+    "Ctrl-C or SIGTERM lets the running commands finish. A second signal ends them, and\n" +
+    "their jobs fail. If the worker is killed, a helper process ends them. Under systemd,\n" +
+    "set KillMode=mixed, or its SIGTERM also ends the running commands.\n\n" +
+    "--until-empty waits for jobs that run on other workers or are due within a minute, and\n" +
+    "for retries that are due within an hour or within --retry-delay. It exits with 5 if\n" +
+    "jobs are parked, paused or behind a full window, and otherwise with 0.",
   positionals,
   flags,
   refuses: [

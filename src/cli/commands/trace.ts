@@ -56,7 +56,9 @@ export const trace = defineCommand({
     "named log. Without [source] the events of all nodes are merged by time; with the name of\n" +
     "a node, only those of that one. A file is one that `balsa sim run --trace` or\n" +
     "`balsa trace -w ndjson` wrote; it has times of its own.\n\n" +
-    "With --messages, a node as [source] or in --node chooses the messages from and to it.",
+    "With --messages, a node as [source] or in --node chooses the messages from and to it.\n" +
+    "Lost messages are shown too, and the content of records is not. Under load, lines may\n" +
+    "be dropped.",
   positionals,
   flags,
   ignores: [

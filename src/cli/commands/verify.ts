@@ -38,7 +38,12 @@ export const verify = defineCommand({
     "or of single .log files, without a running node and without the lock.\n" +
     "Exit code 8 when anything is corrupt; the message names file and byte.\n\n" +
     "The older part of the log may be in the remote storage. It is read, too, if you say where\n" +
-    "that is: every byte of every object that the log names.",
+    "that is: every byte of every object that the log names.\n\n" +
+    "The kinds of findings are these, of which the first two give exit code 8:\n\n" +
+    "  damaged  bytes have changed after they were synced to the disk\n" +
+    "  absent   a file that must exist is missing\n" +
+    "  torn     a write was interrupted, or is still under way\n" +
+    "  foreign  the file is not Balsa's, or has the format of another version",
   positionals: {
     path: { many: true, required: true, read: parsePath, describe: "Directories or .log files" },
   },

@@ -1,6 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
-import { SETTINGS } from "../src/common/log-settings.ts";
+import { SETTINGS, type Setting } from "../src/common/log-settings.ts";
 import { CONFIG_KEYS, type ConfigKey } from "../src/node/config/keys.ts";
+import { LAYOUT, meaningOf, SYNONYMS } from "../src/node/config/spellings.ts";
 import { ALL_CHECKS } from "../src/testing/sim/checkers/index.ts";
 import { metricsOn, metricsPage } from "./dashboard.ts";
 import { repositoryPath } from "./support/repository-path.ts";
@@ -35,6 +36,27 @@ function settingsTables(): string {
   ].join("\n");
 }
 
+function synonymsTable(): string {
+  const rows = Object.entries({ ...SYNONYMS, ...LAYOUT })
+    .filter(([name, key]) => name !== key)
+    .map(([name, key]) => {
+      const meaning = meaningOf(key);
+      return [code(name), meaning?.type === "setting" ? code(meaning.key) : "no effect"];
+    });
+  return table(["name", "meaning in Balsa"], rows);
+}
+
+function valuesOf(setting: Setting): string {
+  if (setting.kind === "choice") return setting.choices.map((one) => code(`"${one}"`)).join(", ");
+  if (setting.kind === "switch") return "`true`, `false`";
+  return setting.default === undefined ? `${setting.kind} or \`null\`` : setting.kind;
+}
+
+function librarySettingsTable(): string {
+  const rows = SETTINGS.map((one) => [code(one.name), code(one.key), valuesOf(one)]);
+  return table(["setting", "key in the configuration", "values"], rows);
+}
+
 async function metricsTable(): Promise<string> {
   const rows = metricsOn(await metricsPage())
     .toSorted((one, other) => (one.name < other.name ? -1 : 1))
@@ -47,24 +69,31 @@ function checksTable(): string {
   return table(["check", "what must hold"], rows);
 }
 
-/** What stands between the two marks of each page. */
-export const GENERATED: Readonly<Record<string, () => string | Promise<string>>> = {
-  "docs/reference/config.md": settingsTables,
-  "docs/reference/metrics.md": metricsTable,
-  "docs/reference/checks.md": checksTable,
+type Tables = readonly (() => string | Promise<string>)[];
+
+/** What stands between each pair of marks of a page. */
+export const GENERATED: Readonly<Record<string, Tables>> = {
+  "docs/reference/config.md": [settingsTables, synonymsTable],
+  "docs/reference/admin-client.md": [librarySettingsTable],
+  "docs/reference/metrics.md": [metricsTable],
+  "docs/reference/checks.md": [checksTable],
 };
 
-const MARKED = /(<!-- npm run tool -- reference -->\n)[^]*?(<!-- end -->)/;
+const MARKED = /(<!-- npm run tool -- reference -->\n)[^]*?(<!-- end -->)/g;
 
 /** The page with `tables` between its marks. */
-export function pageWith(path: string, tables: string): string {
+export async function pageWith(path: string, tables: Tables): Promise<string> {
   const page = readFileSync(repositoryPath(path), "utf8");
-  if (!MARKED.test(page)) throw new Error(`${path} has no marks for its table`);
-  return page.replace(MARKED, (_, begin: string, end: string) => `${begin}\n${tables}\n${end}`);
+  if (page.match(MARKED)?.length !== tables.length) {
+    throw new Error(`${path} needs a pair of marks for each of its ${tables.length} tables`);
+  }
+
+  const texts = await Promise.all(tables.map(async (make) => make()));
+  return page.replace(MARKED, (_, begin, end) => `${begin}\n${texts.shift()}\n${end}`);
 }
 
 if (import.meta.main) {
   for (const [path, tables] of Object.entries(GENERATED)) {
-    writeFileSync(repositoryPath(path), pageWith(path, await tables()));
+    writeFileSync(repositoryPath(path), await pageWith(path, tables));
   }
 }

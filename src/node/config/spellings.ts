@@ -15,7 +15,7 @@ export type ResolvedKey =
 export const COMPACTION_SWITCH = "log.compaction.enabled";
 
 /** Names from Kafka's brokers and from the literature that each match one setting of Balsa. */
-const SYNONYMS: Readonly<Record<string, string>> = {
+export const SYNONYMS: Readonly<Record<string, string>> = {
   [COMPACTION_SWITCH]: COMPACTION_SWITCH,
   "log.compaction.min.cleanable.ratio": "log.min.cleanable.dirty.ratio",
   "log.retention.check.interval": "log.retention.check.interval.ms",

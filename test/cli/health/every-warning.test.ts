@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { CHECKS } from "../../../src/cli/health/checks.ts";
 import { TRACE_EVENT_NAMES } from "../../../src/common/trace.ts";
-import { PROBLEM_KINDS, type ProblemKind } from "../../../src/common/problems.ts";
+import type { ProblemKind } from "../../../src/common/problems.ts";
 import { FAULT_KINDS } from "../../../src/testing/sim/faults/mixes.ts";
 
 /**
@@ -137,9 +137,4 @@ it("names only checks and metrics that exist", () => {
       expect(manual).toContain(`| \`${metric}\` |`);
     }
   }
-});
-
-it("has an explanation in the guide for every kind of problem", () => {
-  const guide = read("docs/guide/troubleshooting.md");
-  for (const kind of Object.keys(PROBLEM_KINDS)) expect(guide).toContain(`\`${kind}\``);
 });

@@ -17,6 +17,7 @@ import {
 import { AppendProgress } from "../records/append-progress.ts";
 import { importFailure, importWarning } from "../records/append-report.ts";
 import { CsvRows } from "../records/csv-rows.ts";
+import { laterBytes } from "../records/growing-file.ts";
 import { OutageNotice, startWhenUp } from "../records/outage.ts";
 import { InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
 import { logFlags, logIdOf, withLog } from "../connection/cluster-logs.ts";
@@ -424,7 +425,8 @@ class AppendRun {
 
     // Such a command runs for long, and is repeated after it was stopped.
     const mayGrow = this.#args.wait && this.#args.sequence !== undefined;
-    return batchesOfLines(process.stdin, { ...options, csv, mayGrow }, this.#args.delimiter);
+    const later = (end: number) => laterBytes(process.stdin.fd, end);
+    return batchesOfLines(process.stdin, { ...options, csv, mayGrow, later }, this.#args.delimiter);
   }
 
   #acknowledged(acks: readonly AppendAck[], { valueBytes }: BatchSize): void {

@@ -28,6 +28,7 @@ export const BATCH_RECORDS = 2_000;
 const BATCH_BYTES = 512 << 10;
 /** A line that holds a JSON array of at least this size was probably meant to be many records. */
 const LARGE_ARRAY_BYTES = 64 << 10;
+const NEWLINE = 0x0a;
 const WITH_OBJECTS = "with --objects, each of its objects becomes a record";
 const NO_DELIMITER = "has no key: the --key-delimiter is not in it";
 const ZERO_IN_KEY = "has zero bytes in its key, as UTF-16 has";
@@ -52,6 +53,8 @@ interface InputOptions {
   readonly notes?: InputNotes | undefined;
   /** Refuses a last line without an end, because a later run may bring its rest. */
   readonly mayGrow?: boolean;
+  /** Yields what is added to the input after its end, cut after each byte `end`. */
+  readonly later?: (end: number) => AsyncIterable<Buffer>;
 }
 
 /**
@@ -156,16 +159,29 @@ export async function* batchesOfLines(
     for (const line of counted(arrived)) yield* gather.add(line, objects?.place ?? `line ${lines}`);
   }
 
+  // JSON itself shows whether it is whole.
+  const mayBeCut = options.json === undefined && delimiter !== "none";
+  const end = typeof delimiter === "number" ? delimiter : NEWLINE;
+  let isWithinLine = false;
+  async function* toEndOfLine(): AsyncGenerator<Buffer> {
+    yield* stream;
+    if (!mayBeCut || !isWithinLine) return;
+    for await (const piece of options.later?.(end) ?? []) {
+      yield piece;
+      if (!isWithinLine) return;
+    }
+  }
+
   try {
-    for await (const chunk of isText || options.json !== undefined ? asUtf8(stream) : stream) {
-      yield* add(splitter.split(chunk as Buffer));
+    const chunks = toEndOfLine();
+    for await (const chunk of isText || options.json !== undefined ? asUtf8(chunks) : chunks) {
+      if (chunk.length > 0) isWithinLine = chunk.at(-1) !== end;
+      yield* add(splitter.split(chunk));
       yield* gather.rest();
     }
 
     const last = splitter.rest();
-    // JSON itself shows whether it is whole.
-    const mayBeCut = options.mayGrow === true && options.json === undefined && delimiter !== "none";
-    if (last !== undefined && mayBeCut) {
+    if (last !== undefined && mayBeCut && options.mayGrow === true) {
       throw invalid(
         `line ${lines + 1} has no end, so it may be cut off, and is not appended`,
         "repeat the command when the line has its end; if it is whole already, leave out --wait",

@@ -1,7 +1,19 @@
+import {
+  appendFileSync,
+  closeSync,
+  createReadStream,
+  mkdtempDisposableSync,
+  openSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { batchesOfLines, InputNotes } from "../../../src/cli/records/append-input.ts";
+import { laterBytes } from "../../../src/cli/records/growing-file.ts";
 import { MAX_RECORD_BYTES, MAX_RECORD_HEADERS } from "../../../src/common/limits.ts";
 import { JsonRecords } from "../../../src/wire/input/json-records.ts";
 
@@ -116,6 +128,45 @@ describe("A last line without an end", () => {
     await expect(recordsIn("a\nhal", { mayGrow }, 64, NEWLINE)).rejects.toThrow("has no end");
     expect(await recordsIn("a\n", { mayGrow })).toEqual([[undefined, "a"]]);
     expect(await recordsIn('{"value":"a"}', { mayGrow, json })).toEqual([[undefined, "a"]]);
+  });
+
+  /** Reads a file, which gets one of `writes` during each pause of its reader. */
+  async function linesOfFile(text: string, writes: string[], ageMs = 0) {
+    using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-growing-"));
+    const path = join(folder.path, "app.log");
+    writeFileSync(path, text);
+    using files = new DisposableStack();
+    const fd = files.adopt(openSync(path, "r"), closeSync);
+
+    let pauses = 0;
+    const pause = async () => {
+      pauses++;
+      if (writes.length > 0) appendFileSync(path, writes.shift());
+    };
+    const wallMs = () => statSync(path).mtimeMs + ageMs;
+    const later = (end: number) => laterBytes(fd, end, { pause, wallMs });
+
+    const lines = [];
+    const stream = createReadStream("", { fd, autoClose: false });
+    for await (const batch of batchesOfLines(stream, { later })) {
+      lines.push(...batch.map(({ value }) => String(value)));
+    }
+    return { lines, hasWaited: pauses > 0 };
+  }
+
+  it("is completed if its file is being written, and no later line is begun", async () => {
+    const { lines } = await linesOfFile("a\nha", ["", "l", "", "f\r\nnext\nha"]);
+    expect(lines).toEqual(["a", "half"]);
+  });
+
+  it("is stored if its file does not grow, and at once if the file is old", async () => {
+    expect(await linesOfFile("a\nb", [])).toEqual({ lines: ["a", "b"], hasWaited: true });
+    expect(await linesOfFile("a\nb", [], 60_000)).toEqual({ lines: ["a", "b"], hasWaited: false });
+  });
+
+  it("is the only reason to wait for a file", async () => {
+    expect(await linesOfFile("a\n", ["b\n"])).toEqual({ lines: ["a"], hasWaited: false });
+    expect(await linesOfFile("", ["b\n"])).toEqual({ lines: [], hasWaited: false });
   });
 });
 

@@ -3,7 +3,7 @@ import { stat } from "node:fs/promises";
 import type { SecureContextOptions } from "node:tls";
 import { LogError, withoutHint } from "../common/errors.ts";
 import { backgroundScheduler, systemClock } from "../common/system-platform.ts";
-import { isPipe } from "../common/system-text-file.ts";
+import { isPipe, readTextFile } from "../common/system-text-file.ts";
 import type { AccessRules } from "../node/config/access-file.ts";
 import type { NodeConfig } from "../node/config/config.ts";
 import type { NodeMetrics } from "../replica/observers/metrics/metrics.ts";
@@ -43,6 +43,8 @@ export class NodeAccess {
   readonly #logger: NodeLogger;
   /** What was wrong with the files when they were last read. */
   problems: readonly Problem[] = [];
+  /** The latest content of the access file that had no mistake. */
+  #validRules: AccessRules | undefined;
   /** The version of the files at the last check, and when they were last read. */
   #version = "";
   #versionRead = "";
@@ -155,10 +157,11 @@ export class NodeAccess {
       problemOf(async () => {
         await this.tls?.refresh();
         // A call to another node may have loaded the new files first.
-        if (this.tls?.options === this.#connectedWith) return;
+        if (this.tls?.options === this.#connectedWith) return undefined;
         this.#connectedWith = this.tls?.options;
         this.#logger.say("uses the new certificate files");
         await renewConnections();
+        return undefined;
       }),
       problemOf(() => this.#readRules()),
     ]);
@@ -191,16 +194,38 @@ export class NodeAccess {
     return (await Promise.all(found)).join();
   }
 
-  async #readRules(): Promise<void> {
+  /**
+   * Resolves with the problem if the file has a mistake, and still withdraws what it can.
+   * @throws LogError INVALID_ARGUMENT if the rules stay as they are
+   */
+  async #readRules(): Promise<string | undefined> {
     const { accessFile } = this.#config;
-    if (accessFile === undefined) return;
+    const valid = this.#validRules;
+    if (accessFile === undefined) return undefined;
     // A pipe that is read again looks like an empty file, which revokes nothing and allows nothing.
-    if (this.access.rules !== undefined && (await isPipe(accessFile))) return;
+    if (valid !== undefined && (await isPipe(accessFile))) return undefined;
+
     // The parser's schema library is loaded only if the node has an access file.
-    const { readAccessFile } = await import("../node/config/access-file.ts");
-    const rules = await readAccessFile(accessFile);
+    const { parseAccess } = await import("../node/config/access-file.ts");
+    const { withWithdrawals } = await import("../node/config/access-withdrawals.ts");
+    const text = await readTextFile(accessFile);
     // The file may have changed while it was read. A later check then reads it again.
-    if (this.access.rules !== undefined && (await this.#versionOfFiles()) !== this.#version) return;
+    if (valid !== undefined && (await this.#versionOfFiles()) !== this.#version) return undefined;
+
+    try {
+      this.#validRules = parseAccess(accessFile, text);
+      this.#enforce(this.#validRules);
+      return undefined;
+    } catch (thrown) {
+      const rules = valid && withWithdrawals(valid, text);
+      if (rules === undefined) throw thrown;
+      this.#enforce(rules);
+      const mistake = withoutHint(LogError.from(thrown));
+      return `${mistake}; until that is corrected, the file can only withdraw rights`;
+    }
+  }
+
+  #enforce(rules: AccessRules): void {
     this.access.rules = rules;
     if (this.tls !== undefined) this.tls.revoked = rules.revoked;
   }
@@ -259,10 +284,9 @@ function subjectOf({ subject }: X509Certificate): string {
   return `the intermediate authority "${subject}"`.replaceAll("\n", ", ");
 }
 
-async function problemOf(read: () => Promise<void>): Promise<string | undefined> {
+async function problemOf(read: () => Promise<string | undefined>): Promise<string | undefined> {
   try {
-    await read();
-    return undefined;
+    return await read();
   } catch (thrown) {
     return `${withoutHint(LogError.from(thrown))}; the earlier content stays in force`;
   }

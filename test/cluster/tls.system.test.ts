@@ -168,11 +168,11 @@ describe("a cluster with TLS whose files change", () => {
     expect((await tail.next()).value).toMatchObject({ value: "one" });
     writeFileSync(accessFile, ACCESS.replace("reader: [read]", "reader: []"));
     await expect(tail.next()).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
-    // A mistake in the file changes nothing.
-    writeFileSync(accessFile, "clients: { admin: [everything] }");
+    // A mistake in the file takes no right from a client whose entry still has it.
+    writeFileSync(accessFile, ACCESS.replace("admin]", "admin, everything]"));
     await eventually(
       "the mistake is reported",
-      () => said("the earlier content stays in force") > 0,
+      () => said("the file can only withdraw rights") > 0,
     );
     await admin.producer().append({ value: "three" });
     await admin.admin.trim(1);

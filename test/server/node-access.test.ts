@@ -1,6 +1,6 @@
 // @module-tag macos
 import { execFileSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -84,12 +84,33 @@ describe("an access file with a mistake", () => {
     const check = watch(access);
     writeFileSync(path, "clients: { alice: [reed] }");
     await checkUntil("the warning", check, () => warnings.length > before);
-    expect(warnings.at(-1)).toMatch(/access.yaml:1: .*; the earlier content stays in force$/);
+    expect(warnings.at(-1)).toMatch(/access.yaml:1: .*, the file can only withdraw rights$/);
     expect(access.problems).toMatchObject([{ kind: "accessFile", severity: "critical" }]);
     writeFileSync(path, "clients: { bob: [append] }");
     await checkUntil("new rules", check, () => access.access.rules?.clients.has("bob"));
     await checkUntil("the end of the problem", check, () => access.problems.length === 0);
     expect(warnings.length).toBe(before + 1);
+  });
+
+  it("withdraws a token and revokes a certificate, also if the file is then lost", async () => {
+    const path = join(authority.directory, "access.yaml");
+    const token = `tokens: { ci: { sha256: ${"a".repeat(64)}, rights: [append] } }`;
+    writeFileSync(path, `clients: { alice: [read] }\n${token}`);
+    const { access } = await open(90, path);
+    const check = watch(access);
+    const expectWithdrawn = () => {
+      expect(access.access.rules?.tokens).toEqual([]);
+      expect(access.tls?.revoked).toEqual(new Set(["1A"]));
+      expect(access.access.rules?.clients).toEqual(new Map([["alice", ["read"]]]));
+    };
+
+    writeFileSync(path, "clients: { alice: [read], bob: [read]\nrevoked: [1A]");
+    await checkUntil("the problem", check, () => access.problems.length > 0);
+    expectWithdrawn();
+
+    rmSync(path);
+    await checkUntil("the loss", check, () => access.problems[0]?.what.endsWith("stays in force"));
+    expectWithdrawn();
   });
 });
 

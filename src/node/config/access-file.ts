@@ -1,6 +1,5 @@
 import { z } from "zod";
 import { isRight, type Right, RIGHT_FORMS } from "../../common/rights.ts";
-import { readTextFile } from "../../common/system-text-file.ts";
 import { parseYamlAs } from "./yaml-file.ts";
 
 export interface TokenRule {
@@ -46,6 +45,7 @@ function section<Entry extends z.ZodType>(entry: Entry) {
   return z.preprocess((given) => given || {}, z.record(z.string(), entry, "is not a map of names"));
 }
 
+export const SERIAL_NUMBER = /^(leaf:)?[0-9a-fA-F:]+$/;
 const NO_SERIAL = "is not a serial number in hex, such as 8C36 or leaf:8C36";
 
 const schema = z.strictObject(
@@ -53,22 +53,20 @@ const schema = z.strictObject(
     clients: section(rights),
     tokens: section(token),
     anonymous: rights,
-    revoked: list(z.string(NO_SERIAL).regex(/^(leaf:)?[0-9a-fA-F:]+$/, NO_SERIAL), "[8C36, 1F0A]"),
+    revoked: list(z.string(NO_SERIAL).regex(SERIAL_NUMBER, NO_SERIAL), "[8C36, 1F0A]"),
   },
   "the keys are clients, tokens, anonymous and revoked",
 );
 
+export const SECTION_KEYS: readonly string[] = Object.keys(schema.shape);
+export const TOKEN_KEYS: readonly string[] = Object.keys(token.shape);
+
 const FORMAT = {
   schema,
-  keys: [...Object.keys(schema.shape), ...Object.keys(token.shape)],
+  keys: [...SECTION_KEYS, ...TOKEN_KEYS],
   // A second list of rights may be meant to replace the first, so only revocations add up.
   joinedLists: ["revoked"],
 };
-
-/** @throws LogError INVALID_ARGUMENT naming file, line and mistake */
-export async function readAccessFile(path: string): Promise<AccessRules> {
-  return parseAccess(path, await readTextFile(path));
-}
 
 /**
  * @throws LogError INVALID_ARGUMENT naming the file, line and mistake. The message never quotes the
@@ -93,7 +91,7 @@ export function parseAccess(path: string, text: string): AccessRules {
  * Normalizes a serial number to the form that Node.js uses: whole bytes, without a leading zero
  * byte. Other programs print it differently.
  */
-function serialNumber(text: string): string {
+export function serialNumber(text: string): string {
   if (text.startsWith("leaf:")) return `leaf:${serialNumber(text.slice("leaf:".length))}`;
   const digits = text.replaceAll(":", "").replace(/^0+/, "").toUpperCase();
   return digits.length % 2 === 0 ? digits : `0${digits}`;

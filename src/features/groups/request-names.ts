@@ -33,7 +33,10 @@ interface RequestOpening {
   readonly partitions?: number | undefined;
 }
 
-/** @throws LogError PRODUCER_FENCED if the log has records of another request under the name */
+/**
+ * @throws LogError PRODUCER_FENCED if the log has records of another request under the name, or
+ *   BACKPRESSURE if it would have to forget a name before its time
+ */
 export async function openRequestName(
   context: FeatureContext,
   changes: PositionChanges,
@@ -79,22 +82,32 @@ export function requestEntries(
   const forgets = new Set(known && [known.id]);
   for (const id of positions.requests) {
     const { usedMs } = positions.get(id) as NamedPosition;
-    const isFull = positions.requests.size - forgets.size >= MAX_REQUEST_NAMES;
-    if (!isFull && (!isExpired(usedMs) || forgets.size >= MAX_FORGOTTEN)) break;
+    if (!isExpired(usedMs) || forgets.size >= MAX_FORGOTTEN) break;
     forgets.add(id);
   }
 
   // The ids are used in a circle, and the epoch counts the rounds. So no pair is used twice.
   const id = REQUEST_ID_BASE + (index % REQUEST_IDS);
   const epoch = Math.floor(index / REQUEST_IDS) + 1;
+  const replaced = positions.get(id);
+  const isTaken = replaced !== undefined && !isExpired(replaced.usedMs);
+  if (isTaken || positions.requests.size - forgets.size >= MAX_REQUEST_NAMES) throw noRoom();
+
   // The name itself is left out, because nothing lists it.
   const named = { id, epoch, hash, holder, name: "", encrypted: false, next };
   const progress = isRepeat ? earlier?.progress : spreadOver(partitions);
   const opened = { ...named, ...(progress && { progress }) };
   return [
-    ...(positions.get(id) === undefined ? [] : [{ control: "forget", id } as const]),
+    ...(replaced === undefined ? [] : [{ control: "forget", id } as const]),
     { control: "open", opened: { kind: "request", ...opened }, forgets: [...forgets] },
   ];
+}
+
+function noRoom(): LogError {
+  const limit = `${MAX_REQUEST_NAMES} in ${REQUEST_NAME_MS / 60_000} minutes`;
+  return new LogError("BACKPRESSURE", "the log has no room for another Idempotency-Key now", {
+    hint: `try again; a log takes ${limit}, so put more records into each request`,
+  });
 }
 
 function spreadOver(partitions: number): TopicProgress | undefined {

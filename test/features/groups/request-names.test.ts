@@ -5,6 +5,8 @@ import { ProducerFences } from "../../../src/replica/appends/producer-fences.ts"
 import { requestEntries } from "../../../src/features/groups/request-names.ts";
 import { PositionTable, namesFields, namesOfFields } from "../../../src/statemachine/positions.ts";
 
+const NO_ROOM = expect.objectContaining({ code: "BACKPRESSURE", outcome: "failed" });
+
 class Requests {
   table = new PositionTable();
   index = 1;
@@ -62,13 +64,28 @@ describe("The name of a request", () => {
     expect(requests.table.all().map(({ hash }) => hash)).toEqual(["c"]);
   });
 
-  it("is never refused, uses up no epochs, and replaces only the oldest one", () => {
+  it("is refused while the table is full, unless it is a repeat, and uses up no epochs", () => {
     const requests = new Requests();
+    for (let at = 0; at < MAX_REQUEST_NAMES; at++) requests.post(String(at));
+    requests.nowMs += REQUEST_NAME_MS;
 
-    for (let at = 0; at <= MAX_REQUEST_NAMES; at++) requests.post(String(at));
-
+    expect(() => requests.post("new")).toThrow(NO_ROOM);
+    expect(requests.post("0").next).toBe(1);
     expect([requests.table.size, requests.table.lastEpoch]).toEqual([MAX_REQUEST_NAMES, 1]);
-    expect([requests.post("1").next, requests.post("0").next]).toEqual([1, 0]);
+
+    requests.nowMs += 1;
+    expect([requests.post("new").next, requests.post("0").next]).toEqual([0, 1]);
+  });
+
+  it("never takes the id of a name that has not expired", () => {
+    const requests = new Requests();
+    requests.post("a");
+
+    requests.index = 1 + 2 ** 24;
+    expect(() => requests.post("b")).toThrow(NO_ROOM);
+
+    requests.index++;
+    expect([requests.post("b").next, requests.post("a").next]).toEqual([0, 1]);
   });
 
   it("gets a higher epoch if its id was used in an earlier round", () => {
@@ -76,6 +93,7 @@ describe("The name of a request", () => {
     const first = requests.post("a");
 
     requests.index = 1 + 2 ** 24;
+    requests.nowMs += REQUEST_NAME_MS + 1;
     const second = requests.post("b");
 
     expect(second).toMatchObject({ id: first.id, epoch: first.epoch + 1, next: 0, latest: [] });

@@ -9,19 +9,22 @@ import { decodeRecordBatch, encodeRecordBatch } from "../wire/records/record-bat
 import { KafkaError } from "./errors.ts";
 import { NO_TIME, type TimedOffset } from "./times.ts";
 
+/** Where and when a batch was written. */
+export interface WrittenBatch extends TimedOffset {
+  /** True for a repeated batch that could not be compared with all records of its first copy. */
+  readonly isUnverified?: boolean;
+}
+
 /**
  * Checks that a batch with a repeated sequence number has the same records as its first copy, and
  * returns that copy's offset and time. kafkajs may reuse the number of a failed send for other
  * records, which would be lost as a duplicate.
- *
- * Records that were deleted or compacted cannot be compared. They pass for as long as a retry can
- * come, because Java's client answers a refusal by writing the batch a second time.
  */
 export async function checkDuplicate(
   log: LogApi,
-  { isLate, offset }: AppendAck,
+  { offset }: AppendAck,
   payload: Uint8Array,
-): Promise<TimedOffset> {
+): Promise<WrittenBatch> {
   const sent = decodeRecordBatch(payload);
   const stored = await storedRecords(log, offset, offset + sent.length).catch((thrown: unknown) => {
     log.unexpected(thrown);
@@ -32,11 +35,8 @@ export async function checkDuplicate(
   if (!withoutTimes(stored).equals(withoutTimes(counterparts))) {
     throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", "other records have used this number");
   }
-  if (isLate === true && stored.length < sent.length) {
-    const message = "records that the log no longer has have used this number";
-    throw new KafkaError("OUT_OF_ORDER_SEQUENCE_NUMBER", message);
-  }
-  return { offset, timestamp: stored[0]?.timestamp ?? NO_TIME };
+  const timestamp = stored[0]?.timestamp ?? NO_TIME;
+  return { offset, timestamp, isUnverified: stored.length < sent.length };
 }
 
 /** Returns the records that the log still has from offset `first` up to `end`. */

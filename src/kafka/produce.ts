@@ -10,7 +10,7 @@ import type { Release } from "../service/pending-appends.ts";
 import { countNewRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { formatError } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
-import { checkDuplicate } from "./duplicates.ts";
+import { checkDuplicate, type WrittenBatch } from "./duplicates.ts";
 import { KafkaError, kafkaCodeOf } from "./errors.ts";
 import { answerPartitions, ledPartition } from "./partitions.ts";
 import { mayBeForgotten, newProducerId } from "./producer-ids.ts";
@@ -24,7 +24,7 @@ import {
   type SealedBatch,
 } from "./records/batches.ts";
 import { readRecords } from "./records/records.ts";
-import { NO_TIME, type TimedOffset, usesCreateTime } from "./times.ts";
+import { NO_TIME, usesCreateTime } from "./times.ts";
 
 type Request = RequestOf<typeof PRODUCE>;
 type Answer = ResponseOf<typeof PRODUCE>["topics"][number]["partitions"][number];
@@ -32,6 +32,16 @@ type Answer = ResponseOf<typeof PRODUCE>["topics"][number]["partitions"][number]
 /** The first version of Produce with today's record format. */
 const FIRST_SERVED_VERSION = 3;
 const NO_TRANSACTIONS = "Balsa has no transactions; remove the setting transactional.id";
+
+const WRITTEN = { error: "NONE", message: null } as const;
+/**
+ * A client that never gives a number to other records takes this code for a success, and kafkajs
+ * reports it. After any other error, Java's client would write a true duplicate a second time.
+ */
+const UNVERIFIED = {
+  error: "DUPLICATE_SEQUENCE_NUMBER",
+  message: "a batch with this number was written, but the log no longer has all its records",
+} as const;
 
 /** Handles InitProducerId. It writes nothing: a log learns of a producer with its first batch. */
 export const initProducerId: Handler<typeof INIT_PRODUCER_ID> = async (context, request) => {
@@ -118,7 +128,7 @@ class PartitionAppend {
     const { turns } = this.#context.budgets;
     const index = this.#index;
     let served: ServiceContext | undefined;
-    let appended: Promise<TimedOffset>;
+    let appended: Promise<WrittenBatch>;
 
     try {
       this.#checkRequest();
@@ -139,9 +149,10 @@ class PartitionAppend {
 
     const logStartOffset = served?.log.recoveredReplica?.reader.logStartOffset ?? -1;
     try {
-      const { offset: baseOffset, timestamp } = await appended;
+      const { isUnverified, offset: baseOffset, timestamp } = await appended;
       const logAppendTime = this.#baseTime === undefined ? timestamp : NO_TIME;
-      return { index, error: "NONE", baseOffset, logAppendTime, logStartOffset, message: null };
+      const outcome = isUnverified === true ? UNVERIFIED : WRITTEN;
+      return { index, ...outcome, baseOffset, logAppendTime, logStartOffset };
     } catch (thrown) {
       const code = kafkaCodeOf(thrown, served?.log ?? this.#context.node.defaultLog);
       // After an unexpected exception the batch may have been written. A timeout is the only code
@@ -205,8 +216,8 @@ class PartitionAppend {
     payload: Uint8Array,
     recordCount: number,
     producer: ProducerStamp | undefined,
-  ): Promise<TimedOffset> {
-    const outcome = Promise.withResolvers<TimedOffset>();
+  ): Promise<WrittenBatch> {
+    const outcome = Promise.withResolvers<WrittenBatch>();
     let timestamp = NO_TIME;
     const onStamp = (stampMs: number): void => {
       timestamp = stampMs;

@@ -5,7 +5,7 @@ import {
   kafkaSequence,
   kafkaSequenceAfter,
 } from "../../src/common/kafka-sequence.ts";
-import { KAFKA_PRODUCER_IDLE_MS, MAX_RECORD_BYTES } from "../../src/common/limits.ts";
+import { MAX_RECORD_BYTES } from "../../src/common/limits.ts";
 import { API_VERSIONS } from "../../src/kafka/protocol/connect.ts";
 import { INIT_PRODUCER_ID, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { writeBatches } from "../../src/kafka/records/batches.ts";
@@ -175,7 +175,7 @@ describe("An idempotent producer", () => {
     await send(batchOf(["a", "b"], from(0)));
     await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(1)));
 
-    expect(await send(batchOf(["a", "b"], from(0)))).toEqual([0]);
+    expect(await send(batchOf(["a", "b"], from(0)))).toEqual(["DUPLICATE_SEQUENCE_NUMBER"]);
     expect(await send(batchOf(["a", "x"], from(0)))).toEqual(["OUT_OF_ORDER_SEQUENCE_NUMBER"]);
   });
 
@@ -194,22 +194,24 @@ describe("An idempotent producer", () => {
     await cluster.simulation.runFor(3000);
     expect(await cluster.result(reader.offsets("local"))).toMatchObject({ compactedTo: 5 });
 
-    expect(await send(keyed("a1", "b1", "a2", "c1", "c2"))).toEqual([0]);
+    expect(await send(keyed("a1", "b1", "a2", "c1", "c2"))).toEqual(["DUPLICATE_SEQUENCE_NUMBER"]);
     const others = keyed("a1", "b1", "a2", "c1", "c3");
     expect(await send(others)).toEqual(["OUT_OF_ORDER_SEQUENCE_NUMBER"]);
   });
 
-  it("may repeat a deleted batch only for as long as clients retry", async () => {
-    const { cluster, send } = await started();
-    const [deleted, kept] = [batchOf(["a"], from(0)), batchOf(["b"], from(1))];
-    await send(deleted, kept);
-    await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(1)));
-    expect(await send(deleted)).toEqual([0]);
+  it("gets no acknowledgement for a batch whose first copy is gone", async () => {
+    const { caller, cluster, send } = await started();
+    const kept = batchOf(["c"], from(2));
+    await send(batchOf(["a"], from(0)), batchOf(["b"], from(1)), kept);
+    await cluster.result((await cluster.leadingLog()).replica().maintenance.trim(Offset(2)));
 
-    await cluster.simulation.runFor(KAFKA_PRODUCER_IDLE_MS + 1000);
-    const caller = cluster.kafka.connect(await cluster.kafka.leaderOf());
-    expect(await cluster.result(produce(caller, deleted))).toBe("OUT_OF_ORDER_SEQUENCE_NUMBER");
-    expect(await cluster.result(produce(caller, kept))).toBe(1);
+    // A client that never reuses a number takes this answer for a success at that offset.
+    const others = produceRequest(batchOf(["x"], from(1)));
+    const { topics } = await cluster.result(caller.call(PRODUCE, others));
+    expect(topics[0]?.partitions).toMatchObject([
+      { error: "DUPLICATE_SEQUENCE_NUMBER", baseOffset: 1 },
+    ]);
+    expect(await send(kept, batchOf(["d"], from(3)))).toEqual([2, 3]);
   });
 
   it("gives its place to a new producer only after 15 idle minutes", () => {

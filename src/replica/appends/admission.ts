@@ -11,7 +11,6 @@ import {
   kafkaEpochOf,
   kafkaSequenceAfter,
 } from "../../common/kafka-sequence.ts";
-import { KAFKA_PRODUCER_IDLE_MS } from "../../common/limits.ts";
 import { changesPositions } from "../../statemachine/control.ts";
 import {
   type PositionKind,
@@ -229,14 +228,12 @@ export class AppendChecks {
    * log remembers this very batch, because an acknowledgement without a copy would lose records.
    */
   #kafkaFirstCopy(id: number, sequence: number, recordCount: number): AppendAck | LogError {
-    const { log, state, time } = this.#context;
-    const { latest = [], next = 0, usedMs = 0 } = state.positions.get(id) ?? {};
+    const { latest = [], next = 0 } = this.#context.state.positions.get(id) ?? {};
     const after = kafkaSequenceAfter(sequence, recordCount);
     const first = latest.find((one) => one.sequence === sequence && one.next === after);
     if (first !== undefined) {
       const { index, offset, term } = first;
-      const isLate = usedMs + KAFKA_PRODUCER_IDLE_MS < time.nowMs(log.tail.timestamp);
-      return { offset, term, index, duplicate: true, ...(isLate && { isLate }) };
+      return { offset, term, index, duplicate: true };
     }
     return kafkaEpochOf(sequence) < kafkaEpochOf(next)
       ? new LogError("PRODUCER_FENCED", "the Kafka producer has written in a later epoch")

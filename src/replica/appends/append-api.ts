@@ -72,8 +72,6 @@ export interface AppendAck {
    * first copy.
    */
   readonly duplicate?: true;
-  /** Set for the duplicate of a Kafka producer that has been idle for longer than clients retry. */
-  readonly isLate?: true;
 }
 
 /**

@@ -115,7 +115,8 @@ export class IdempotentProducer {
     // Like Kafka's own client, this one looks up the leader again after a lost connection, even if
     // the batch has already timed out.
     if (answer === undefined) this.#client.leader = undefined;
-    if (answer?.error === "NONE") this.#complete(batch, answer.baseOffset);
+    const isWritten = answer?.error === "NONE" || answer?.error === "DUPLICATE_SEQUENCE_NUMBER";
+    if (isWritten) this.#complete(batch, answer.baseOffset);
     else if (this.#batches.includes(batch)) this.#refused(batch, answer, producer.epoch);
     this.#drain();
   }

@@ -277,13 +277,15 @@ async function extend(
   checkBrokers(assignments ?? [], voters);
 
   const { id } = logs[0];
+  // Kafka's request has no field in which the caller could confirm that keys may move.
+  const wanted = { partitions, refuseMovedKeys: true };
   try {
     if (isForwarded) {
       await askController(context, scope, (channel, signal) =>
-        channel.unary("AddPartitions", { id, partitions, token: "" }, signal, true),
+        channel.unary("AddPartitions", { id, ...wanted, token: "" }, signal, true),
       );
     } else {
-      await extendLog(context.service.context, id, { partitions, onlyChecks }, scope.signal, call);
+      await extendLog(context.service.context, id, { ...wanted, onlyChecks }, scope.signal, call);
     }
   } catch (thrown) {
     // The error code depends on whether another request has meanwhile added the partitions. If this

@@ -1,5 +1,6 @@
 import { copyError, LogError } from "../common/errors.ts";
 import { deletedLog, unconfirmedLog, unknownLog } from "../common/log-errors.ts";
+import { nameInCommand } from "../common/log-hints.ts";
 import {
   checkLogName,
   cipherOf,
@@ -313,7 +314,9 @@ async function refuseIfKeysMove(node: NodeApi, topic: string, wanted: number): P
   );
   if (ranges.every(({ highWatermark, logStartOffset }) => highWatermark === logStartOffset)) return;
   throw new LogError("INVALID_ARGUMENT", `nothing was changed: ${movedKeysText(topic)}`, {
-    hint: "if you mean that, add --yes to the command, or confirmMovedKeys: true in a program",
+    hint:
+      `if you mean that, run \`balsa log extend ${nameInCommand(topic)} --partitions ${wanted} ` +
+      "--yes`, or give `logs.extend` the option confirmMovedKeys: true",
   });
 }
 

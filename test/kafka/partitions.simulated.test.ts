@@ -11,7 +11,7 @@ import {
   NO_TOPIC_ID,
 } from "../../src/kafka/protocol/topics.ts";
 import { ALL_RIGHTS } from "../../src/common/rights.ts";
-import { batchOf, startForKafka } from "./kafka-cluster.ts";
+import { batchOf, produce, startForKafka } from "./kafka-cluster.ts";
 import type { SmallCluster } from "../support/small-cluster.ts";
 
 type NewTopic = RequestOf<typeof CREATE_TOPICS>["topics"][number];
@@ -24,20 +24,19 @@ function clientOf(cluster: SmallCluster, nodeId: string, rights: readonly string
   const caller = connect(nodeId);
   const first = async <T>(answer: Promise<{ readonly topics: readonly T[] }>) =>
     (await cluster.result(answer)).topics[0] as T;
+  const askToExtend = (name: string, partitions: number, validateOnly = false) => {
+    const topics = [{ name, partitions, assignments: null }];
+    return first(caller.call(CREATE_PARTITIONS, { topics, timeoutMs, validateOnly }));
+  };
   return {
     create(name: string, more: Partial<NewTopic> = {}, version?: number) {
       const topic = { name, partitions: -1, replicationFactor: -1, assignments: [], settings: [] };
       const request = { topics: [{ ...topic, ...more }], timeoutMs, validateOnly: false };
       return first(caller.call(CREATE_TOPICS, request, version));
     },
-    async extend(name: string, partitions: number, validateOnly = false) {
-      const request = {
-        topics: [{ name, partitions, assignments: null }],
-        timeoutMs,
-        validateOnly,
-      };
-      return (await first(caller.call(CREATE_PARTITIONS, request))).error;
-    },
+    askToExtend,
+    extend: async (...request: Parameters<typeof askToExtend>) =>
+      (await askToExtend(...request)).error,
     delete: (name: string) =>
       first(caller.call(DELETE_TOPICS, { topics: [], names: [name], timeoutMs }, 0)),
     deleteId: (id: string) =>
@@ -106,6 +105,27 @@ describe("a topic with partitions", () => {
     const settings = () => node.named("a@2")?.replica().settings.current();
     await cluster.until("the partition has settings", () => settings() !== undefined);
     expect(settings()?.cleanupPolicy).toBe("compact");
+  });
+
+  it("does not grow if it has records, and is compacted or has a key index", async () => {
+    const { admin, cluster, follower, logs } = await started();
+    await cluster.kafka.createTopic("plain");
+    await cluster.kafka.createTopic("compacted", { cleanupPolicy: "compact" });
+    await cluster.kafka.createTopic("indexed", { keyIndex: true });
+    for (const name of await logs()) {
+      const caller = cluster.kafka.connect(await cluster.kafka.leaderOf(name));
+      expect(await cluster.result(produce(caller, batchOf(["a"]), name))).toBe(0);
+    }
+
+    for (const name of ["compacted", "indexed"]) {
+      const message = expect.stringContaining(`balsa log extend ${name} --partitions 2 --yes`);
+      const refusal = { error: "POLICY_VIOLATION", message };
+      expect(await admin.askToExtend(name, 2, true)).toMatchObject(refusal);
+      expect(await admin.askToExtend(name, 2)).toMatchObject(refusal);
+      expect(await follower.askToExtend(name, 2)).toMatchObject(refusal);
+    }
+    expect(await follower.extend("plain", 2)).toBe("NONE");
+    expect(await logs()).toEqual(["plain", "compacted", "indexed", "plain@1"]);
   });
 
   it("keeps its id when it grows, and has another one when it is created again", async () => {

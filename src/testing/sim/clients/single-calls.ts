@@ -8,7 +8,7 @@ import type { Simulation } from "../cluster/simulation.ts";
 
 const TIMEOUT_MS = 2000;
 
-type Name = "Append" | "Read" | "Get" | "ResolveLog";
+type Name = "Append" | "Read" | "Get" | "ResolveLog" | "AddPartitions";
 
 /**
  * Makes raw calls for clients that misbehave on purpose. Unlike the library, they ask nodes that
@@ -53,7 +53,7 @@ export class SingleCalls {
     request: RequestOf<N>,
   ): Promise<ResponseOf<N> | LogError> {
     const { clusterId, time } = this.#simulation;
-    const isRead = name !== "Append";
+    const isRead = name !== "Append" && name !== "AddPartitions";
     const waiting = { what: `a call of ${name} at ${nodeId} since ${time.nowMs} ms`, process };
     if (isRead) this.#waiting.add(waiting);
 

@@ -1,9 +1,12 @@
+import { DEFAULT_LOG } from "../../../common/log-id.ts";
 import { partitionName } from "../../../common/partition-name.ts";
 import { randomInteger } from "../../../common/platform.ts";
+import { movedKeysText } from "../../../common/topics.ts";
 import type { KafkaCode } from "../../../kafka/errors.ts";
 import type { Api } from "../../../kafka/protocol/api.ts";
 import { METADATA } from "../../../kafka/protocol/connect.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS } from "../../../kafka/protocol/topics.ts";
+import { SingleCalls } from "../clients/single-calls.ts";
 import { BACKOFF_MS, type KafkaClient } from "./client.ts";
 import { FIRST_PARTITIONS } from "./ports.ts";
 import { KafkaProgram } from "./program.ts";
@@ -32,6 +35,7 @@ const PAUSE_MS_MAX = 6000;
 export class TopicAdminClient extends KafkaProgram {
   /** The number of partitions that the topic certainly has. */
   #known = 0;
+  #calls: SingleCalls | undefined;
   readonly #stoppedGroup: StoppedGroup | undefined;
 
   constructor(name: string, owner: KafkaTopic, thinkMsMax: () => number) {
@@ -111,10 +115,20 @@ export class TopicAdminClient extends KafkaProgram {
   async #extend(client: KafkaClient): Promise<void> {
     const topics = [{ name: TOPIC, partitions: LAST_PARTITIONS, assignments: null }];
     const answer = await client.askAny(CREATE_PARTITIONS, { topics, ...changeOptions(client) });
-    const error = answer?.topics[0]?.error;
+    const { error, message } = answer?.topics[0] ?? {};
     // INVALID_PARTITIONS means that an earlier attempt has already added the partition.
     if (error === "NONE" || error === "INVALID_PARTITIONS") this.#known = LAST_PARTITIONS;
+    else if (message?.includes(movedKeysText(TOPIC)) === true) await this.#confirmExtension();
     else expectTransient(client, error, CREATE_PARTITIONS);
+  }
+
+  /** Does what `balsa log extend --yes` does. The next attempt shows whether it has worked. */
+  async #confirmExtension(): Promise<void> {
+    const calls = (this.#calls ??= new SingleCalls(this.operations.simulation, DEFAULT_LOG.id));
+    const host = calls.anyHost(this.random);
+    const id = host.node?.named(TOPIC)?.id;
+    if (id === undefined) return;
+    await calls.call(host, "AddPartitions", { id, partitions: LAST_PARTITIONS, token: "" });
   }
 }
 

@@ -72,6 +72,7 @@ const log = {
   settings: DEFAULT_LOG_SETTINGS,
   clusterVersion: CLUSTER_VERSION,
   firstChain: 2 ** 32 - 1,
+  addedAtEpoch: 2 ** 32 - 1,
 };
 const NO_CHANGE = {
   control: "deal",

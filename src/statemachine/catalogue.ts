@@ -28,6 +28,11 @@ export interface LogDescriptor extends NamedLog {
   readonly firstChain: number;
   /** Set for a log that begins with the files of a backup. */
   readonly origin?: FilesOrigin | undefined;
+  /**
+   * Set for a partition that was added to its topic. It is the last epoch that the default log had
+   * given to a position by then, and so tells which Kafka groups are older than the partition.
+   */
+  readonly addedAtEpoch?: number | undefined;
 }
 
 interface FilesOrigin {
@@ -179,8 +184,9 @@ function withErasing(
  * Returns the JSON fields of a descriptor. The keys are sorted, as in all entries and checkpoints.
  */
 export function descriptorFields(log: LogDescriptor): JsonFields {
-  const { origin } = log;
+  const { addedAtEpoch, origin } = log;
   return {
+    ...(addedAtEpoch !== undefined && { addedAtEpoch }),
     ...cipherOf(log),
     clusterVersion: log.clusterVersion,
     firstChain: log.firstChain,
@@ -261,9 +267,12 @@ function descriptorOf(value: unknown): LogDescriptor | undefined {
   if (typeof settings !== "object") return undefined;
   if (cipherId !== undefined && !isLogId(cipherId)) return undefined;
   if (origin !== undefined && !isFilesOrigin(origin)) return undefined;
+  const { addedAtEpoch } = value;
+  if (addedAtEpoch !== undefined && !isCount(addedAtEpoch)) return undefined;
 
   const copied = { ...cipherOf({ cipherId }), ...(origin && { origin }) };
-  return { id, name, voters, preferred, settings, clusterVersion, firstChain, ...copied };
+  const added = addedAtEpoch === undefined ? {} : { addedAtEpoch };
+  return { id, name, voters, preferred, settings, clusterVersion, firstChain, ...copied, ...added };
 }
 
 function isFilesOrigin(value: unknown): value is FilesOrigin {

@@ -5,6 +5,7 @@ import { randomHex } from "../../common/platform.ts";
 import { byCreation } from "../../common/topics.ts";
 import {
   applyCatalogue,
+  findLog,
   type CatalogueControl,
   hasDeleted,
   isDisplaced,
@@ -295,7 +296,10 @@ export class Rescue {
 
     return [
       ...lost.map(({ id }) => ({ control: "deleteLog", id }) as const),
-      ...descriptors.sort(byCreation).map((log) => ({ control: "createLog", log }) as const),
+      ...descriptors.sort(byCreation).map((log) => {
+        const { addedAtEpoch } = findLog(main.state.catalogue.logs, log.id) ?? {};
+        return { control: "createLog", log: { ...log, addedAtEpoch } } as const;
+      }),
     ];
   }
 

@@ -46,6 +46,11 @@ export interface Roster {
 export interface KafkaGroupsApi {
   /** Returns the positions of one group. */
   positions(group: string): Promise<readonly KafkaPosition[]>;
+  /**
+   * Returns the partitions that were added to a topic when the group had already committed in it.
+   * Until the group commits in such a partition, its position there is 0.
+   */
+  addedPartitions(group: string): ReadonlySet<LogId>;
   /** Returns the positions of all groups without their metadata, by the name of the group. */
   all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>>;
   /**

@@ -1,9 +1,10 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { partitionOf } from "../../common/partition-name.ts";
 import type { ProposalQueue } from "../../replica/appends/proposals.ts";
 import { lackOfSpace } from "../../replica/appends/proposed-entries.ts";
-import { hasDeleted } from "../../statemachine/catalogue.ts";
+import { findLog, hasDeleted } from "../../statemachine/catalogue.ts";
 import {
   type NamedPosition,
   type PositionControl,
@@ -22,7 +23,7 @@ import {
 } from "../encryption/stored-texts.ts";
 import { needsHold, type StoredConsumers, type WantedHold } from "../holds/stored-consumers.ts";
 import { PositionChanges } from "./position-changes.ts";
-import { checkKept, checkName, hashOf, nextOpening } from "./position-names.ts";
+import { checkKept, checkName, firstEpochOf, hashOf, nextOpening } from "./position-names.ts";
 import type {
   CommitOptions,
   CommitRefusal,
@@ -89,6 +90,24 @@ export class KafkaGroups implements KafkaGroupsApi {
       if (metadata === undefined) return { ...kafkaPositionOf(stored), lacksKey: true };
       return { ...kafkaPositionOf(stored), ...(metadata !== "" && { metadata }) };
     });
+  }
+
+  addedPartitions(group: string): ReadonlySet<LogId> {
+    const { catalogue, positions } = this.#context.state;
+    const firstEpochs = new Map<string, number>();
+    for (const position of positionsOf(positions, group)) {
+      const log = findLog(catalogue.logs, kafkaPositionOf(position).source);
+      if (log === undefined) continue;
+      const { topic } = partitionOf(log.name);
+      firstEpochs.set(topic, Math.min(firstEpochOf(position), firstEpochs.get(topic) ?? Infinity));
+    }
+
+    const added = catalogue.logs.filter(
+      ({ addedAtEpoch, name }) =>
+        addedAtEpoch !== undefined &&
+        addedAtEpoch >= (firstEpochs.get(partitionOf(name).topic) ?? Infinity),
+    );
+    return new Set(added.map(({ id }) => id));
   }
 
   async all(): Promise<ReadonlyMap<string, readonly KafkaPosition[]>> {

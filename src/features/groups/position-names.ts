@@ -29,6 +29,11 @@ export function nextOpening(
   return { id: known?.id ?? FIRST_NAMED_ID + epoch, epoch };
 }
 
+/** Returns the epoch in which a name was first opened. */
+export function firstEpochOf({ id }: Pick<NamedPosition, "id">): number {
+  return id - FIRST_NAMED_ID;
+}
+
 /** Throws if a consumer group wants to move to an offset `next` whose record is deleted. */
 export function checkKept(group: string, next: number, logStartOffset: number): void {
   if (next >= logStartOffset) return;

@@ -149,8 +149,9 @@ async function rangesToReset(
     }
   }
 
-  const positions = await coordinatorOf(context, group, call).positions.positions(group);
-  const placed = new Set(positions.map(({ source }) => source));
+  const stored = coordinatorOf(context, group, call).positions;
+  const committed = (await stored.positions(group)).map(({ source }) => source);
+  const placed = new Set(committed).union(stored.addedPartitions(group));
   const lookups = [...resets]
     .filter(([id, offset]) => offset === EARLIEST || placed.has(id))
     .map(async ([id]) => {
@@ -250,6 +251,7 @@ async function fetchOffsets(
   if (asked === null) forgetDeletedTopics(call, topics);
 
   const fits = stored.roomFor(group);
+  const added = stored.addedPartitions(group);
   const wanted = asked ?? visiblePartitions(topics, positions, call);
   const answers = mapPartitions(wanted, (index, topic) => {
     const none = { index, ...NO_POSITION };
@@ -262,7 +264,9 @@ async function fetchOffsets(
     // If the group has no offset for this partition, and there is no room to store one, fail this
     // OffsetFetch. Failing the later commits would not be enough: clients hide the errors of
     // automatic commits, so the user would not notice.
-    if (position === undefined) return fits(id) ? none : { ...none, ...REFUSALS.full };
+    if (position === undefined && !fits(id)) return { ...none, ...REFUSALS.full };
+    // Without an offset, most clients begin at the end, and skip what a new partition already has.
+    if (position === undefined) return added.has(id) ? { ...none, offset: 0 } : none;
     if (position.lacksKey) return { ...none, ...KEY_MISSING };
     const { metadata = "", next, stopped } = position;
     return stopped ? { ...none, ...REFUSALS.stopped } : { ...none, offset: next, metadata };

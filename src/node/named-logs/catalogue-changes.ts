@@ -1,5 +1,6 @@
 import { crc32 } from "node:zlib";
 import { assert } from "../../common/assert.ts";
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_LOGS } from "../../common/limits.ts";
 import { deletedLog } from "../../common/log-errors.ts";
@@ -16,7 +17,12 @@ import {
 import { partitionName, partitionsOf } from "../../common/partition-name.ts";
 import { Sequencer } from "../../common/promises.ts";
 import type { Replica } from "../../replica/replica.ts";
-import { type Catalogue, findLog, NO_DELETIONS } from "../../statemachine/catalogue.ts";
+import {
+  type Catalogue,
+  findLog,
+  type LogDescriptor,
+  NO_DELETIONS,
+} from "../../statemachine/catalogue.ts";
 import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
 import type { WireIncomingLog } from "../../wire/messages/admin-messages.ts";
 import type { LocalLog } from "../local-log.ts";
@@ -143,7 +149,10 @@ export class CatalogueChanges implements CatalogueApi {
 
       const names = partitionNames(name, partitions).slice(logs.length);
       const added = names.map((one) => ({ name: one, settings, token }));
-      if (!onlyChecks) await this.#add(added, replica);
+      const { clusterVersion, positions } = replica.state;
+      const isDated = clusterVersion >= SINCE_VERSION.addedPartitions;
+      const date = isDated ? { addedAtEpoch: positions.lastEpoch } : {};
+      if (!onlyChecks) await this.#add(added, replica, date);
     });
   }
 
@@ -247,7 +256,11 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   /** Creates logs with one Raft entry. The voters take turns as the new logs' preferred leader. */
-  async #add(added: readonly NewLog[], { members, proposals, state }: Replica): Promise<void> {
+  async #add(
+    added: readonly NewLog[],
+    { members, proposals, state }: Replica,
+    date: Pick<LogDescriptor, "addedAtEpoch"> = {},
+  ): Promise<void> {
     const { catalogue, clusterVersion } = state;
     const voters = members.votersWithDisks();
     const logs = added.map(({ beginning, name, settings, token }, at) => {
@@ -256,7 +269,8 @@ export class CatalogueChanges implements CatalogueApi {
       // Each entry's checksum includes that of the entry before it. `firstChain` is the starting
       // value. It differs for every log, so that one log's entries fail the check in any other log.
       const firstChain = crc32(`balsa log\n${this.#defaultLog.validation.ours().clusterId}\n${id}`);
-      return { id, name, voters, preferred, settings, clusterVersion, firstChain, ...beginning };
+      const founded = { id, name, voters, preferred, settings, clusterVersion, firstChain };
+      return { ...founded, ...beginning, ...date };
     });
 
     const [log] = logs;

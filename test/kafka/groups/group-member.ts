@@ -73,7 +73,10 @@ export class GroupMember {
 
   /** Resolves with the position or the error of each log, or with the error of the call. */
   async offsets(names?: readonly string[], version?: number): Promise<unknown> {
-    const topics = names?.map((name) => ({ name, partitions: [0] })) ?? null;
+    const topics =
+      names
+        ?.map(partitionOf)
+        .map(({ partition, topic }) => ({ name: topic, partitions: [partition] })) ?? null;
     const asked = { ...this.claim, topics };
     const whole = await this.caller.call(OFFSET_FETCH, { ...asked, groups: [asked] }, version);
     const answer = whole.groups[0] ?? whole;

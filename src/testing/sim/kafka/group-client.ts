@@ -29,6 +29,7 @@ import type { SimHost } from "../cluster/host.ts";
 import { pick } from "../faults/nemesis.ts";
 import type { GroupCommit, GroupTurn } from "../observations/kafka-record.ts";
 import { BACKOFF_MS, type KafkaClient } from "./client.ts";
+import { FIRST_PARTITIONS } from "./ports.ts";
 import { partitionOf } from "./topic.ts";
 
 /** `session.timeout.ms` and `max.poll.interval.ms`. They are short, so that runs reach them. */
@@ -161,6 +162,7 @@ export class GroupClient {
       topic.record.positions.push({
         client: name,
         position,
+        inAddedPartition: topic.partition >= FIRST_PARTITIONS,
         metadata: found.metadata ?? "",
         invokedMs,
         settledMs: operations.nowMs,

@@ -3,6 +3,8 @@ import { randomInteger } from "../../../common/platform.ts";
 import { HARD_STATE_FORMAT } from "../../../storage/disk/hard-state.ts";
 import { LOG_LIST_FILE, nameOf, pairOf } from "../../../storage/disk/layout.ts";
 import { decodeRecord } from "../../../storage/disk/paired-record.ts";
+import { INDEX_HEADER_BYTES } from "../../../storage/log/index-entry.ts";
+import { compareSegmentNames, parseSegmentFileName } from "../../../storage/log/segment-files.ts";
 import { isLeader, type SimHost } from "../cluster/host.ts";
 import { LOGS_PATH, type SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
@@ -194,25 +196,37 @@ function loseHardState(injection: FaultInjection): void {
   if (host === undefined) return;
   for (const path of log.filesOn(host)) if (path.includes("hard-state")) host.disk.remove(path);
   // Half of the segments may be gone, and then nothing proves where the log begins.
-  const mayHalt = deleting.includes(host) && { mayHalt: [host.nodeId] };
+  const isHalfDeleted = deleting.includes(host) || endsWithLoneIndex(host, log);
+  const mayHalt = isHalfDeleted && { mayHalt: [host.nodeId] };
   noteLoss(injection, host, "hard state lost", { ...lossOf(host, log), ...mayHalt });
 }
 
-/**
- * Returns true if the disk still has a file of a segment that the log has already dropped. An index
- * that is left alone looks as if its segment was lost.
- */
-export function deletesSegments(host: SimHost, log: SimLog): boolean {
+/** Returns true if the disk still has segments that the log has already dropped. */
+function deletesSegments(host: SimHost, log: SimLog): boolean {
   const kept = new Set(
     log
       .on(host)
       ?.status()
       .segments.map(({ file }) => file),
   );
-  return log
-    .filesOn(host)
-    .map((path) => nameOf(path).replace(/\.index$/, ".log"))
-    .some((name) => name.endsWith(".log") && !kept.has(name));
+  return log.filesOn(host).some((path) => path.endsWith(".log") && !kept.has(nameOf(path)));
+}
+
+/**
+ * Returns true if an index with entries follows the last `.log` file, as between two unlinks of a
+ * reset. That looks as if the newest segment was lost. Any other lone index is no reason to halt.
+ */
+export function endsWithLoneIndex(host: SimHost, log: SimLog): boolean {
+  const files = log.filesOn(host).flatMap((path) => {
+    const name = parseSegmentFileName(nameOf(path));
+    return name === undefined ? [] : [{ ...name, path }];
+  });
+  const segments = files.filter(({ kind }) => kind === "log");
+  return files.some(
+    (file) =>
+      segments.every((segment) => compareSegmentNames(segment, file) < 0) &&
+      host.disk.readFile(file.path).length > INDEX_HEADER_BYTES,
+  );
 }
 
 function loseLog(injection: FaultInjection): void {

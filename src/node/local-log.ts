@@ -152,7 +152,7 @@ export class LocalLog implements LogApi {
       unreached: (peer) => parts.unreached?.(peer),
       catalogueHeard: (catalogue) => parts.catalogueHeard?.(catalogue),
       committedConfiguration: () => this.#replica?.state.configuration?.index,
-      ends: () => this.#replica?.core.ends,
+      ends: () => this.#replica?.claimedEnds,
       isStarting: () => host.isStarting(),
     };
     const { embedded, encryption } = this.context;

@@ -139,6 +139,11 @@ export class Raft {
     return { last: log.last, committed: term === undefined ? log.prev : { index, term } };
   }
 
+  /** The corrupt entry without whose repair this node cannot campaign, if there is one. */
+  get neededToCampaign(): LogIndex | undefined {
+    return this.#state.log.configurations.newestUnread;
+  }
+
   /** Whether a write has made no progress for longer than `limitMs`. */
   isDiskStalled(nowMs: number, limitMs: number): boolean {
     return this.#state.installing === undefined && this.#state.disk.stalled(nowMs, limitMs);

@@ -1,7 +1,7 @@
 import type { LogIndex, NodeId, Term } from "../common/brand.ts";
 import type { LogError } from "../common/errors.ts";
 import type { BatchRun } from "../common/scene/scene.ts";
-import type { LogTerms } from "../raft/index.ts";
+import type { LogEnds, LogTerms } from "../raft/index.ts";
 import { decodeStateImage, type LogState } from "../statemachine/log-state.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { Checkpoint } from "../storage/types.ts";
@@ -186,6 +186,15 @@ export class Replica implements PlainReplicaApi {
 
   get replay(): Readonly<Replay> {
     return this.#context.replay;
+  }
+
+  /**
+   * How far this node tells the others that its log reaches. They hold back their votes for its
+   * last entry, so a node that cannot campaign, and cannot be repaired, claims only its commits.
+   */
+  get claimedEnds(): LogEnds {
+    const { ends } = this.core;
+    return this.#context.unrepaired.barsCampaign ? { ...ends, last: ends.committed } : ends;
   }
 
   get isQuiescent(): boolean {

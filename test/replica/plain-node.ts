@@ -92,7 +92,7 @@ export class PlainNode {
       unreached: ignore,
       catalogueHeard: ignore,
       committedConfiguration: () => this.replica?.state.configuration?.index,
-      ends: () => this.replica?.core.ends,
+      ends: () => this.replica?.claimedEnds,
       isStarting: () => this.replica === undefined,
     });
     await transport.start(this.#handler(context, validation));

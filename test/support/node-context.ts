@@ -110,7 +110,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): FeatureContext {
     state: (state ?? new LogState()) as LogState,
   };
 
-  const core = { mayDiscard: () => false };
+  const core = { mayDiscard: () => false, neededToCampaign: undefined };
   return {
     ...context,
     unrepaired: new UnrepairedCorruption({ ...context, core, marks, unread: [] }),

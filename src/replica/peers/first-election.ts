@@ -128,7 +128,7 @@ export class FirstElection {
     this.#setFloor(elector, hold?.floor);
   }
 
-  /** Time ends a wait, and so does the death of the peer, which only a handshake shows. */
+  /** Time ends a wait. So does a peer that dies or gives up, which only a handshake shows. */
   #reviewSoon({ cause, peer }: Hold): void {
     if (cause === "committed") return;
     this.#cancelReview ??= this.#context.scheduler.after(REVIEW_EVERY_MS, () => {
@@ -136,7 +136,10 @@ export class FirstElection {
       const { handshakes, starts } = this.#peers;
       if (starts.startedMs(peer) !== undefined) {
         starts.check(peer);
-        if (cause === "starting") handshakes.soon(peer);
+        // A longer log usually wins within a timeout, and a node may wait in hundreds of logs.
+        const sinceMs = this.#longerSinceMs;
+        const isOverdue = sinceMs !== undefined && !this.#isWithin(1, sinceMs);
+        if (cause === "starting" || isOverdue) handshakes.soon(peer);
       }
       this.#review();
     });

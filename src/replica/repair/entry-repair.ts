@@ -161,6 +161,13 @@ export class EntryRepair {
     const { log, remote, unrepaired, validation } = this.#context;
     if (this.#stopped || !log.corrupt.includes(entry)) return;
 
+    const mayBeInStore = remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry);
+    const mayBeAtPeer = answers.some(
+      ([, answer]) => answer === undefined || answer.kind === "have",
+    );
+    if (mayBeInStore || mayBeAtPeer || answers.length === 0) unrepaired.unobtainable.delete(entry);
+    else unrepaired.unobtainable.add(entry);
+
     const unanswered: string[] = [];
     const deniedBy: NodeId[] = [];
     for (const [peer, answer] of answers) {
@@ -173,9 +180,7 @@ export class EntryRepair {
     }
 
     if (answers.length === 0 && !validation.marks.isAlone) unanswered.push("the other members");
-    if (remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry)) {
-      unanswered.push(REMOTE_STORE);
-    }
+    if (mayBeInStore) unanswered.push(REMOTE_STORE);
 
     const records = await log.locateEntry(entry.index).catch(unlessLogError);
     unrepaired.searched(entry, records && { unanswered, deniedBy, records });

@@ -25,7 +25,7 @@ export interface FailedSearch {
 }
 
 interface Parts {
-  readonly core: Pick<Raft, "mayDiscard">;
+  readonly core: Pick<Raft, "mayDiscard" | "neededToCampaign">;
   readonly marks: Pick<DiskMarks, "isAlone">;
   readonly logRef: LogRef;
   readonly policy: { readonly pathPrefix: string };
@@ -49,6 +49,8 @@ interface Parts {
 export class UnrepairedCorruption {
   readonly #parts: Parts;
   readonly #searches = new WeakMap<CorruptEntry, FailedSearch>();
+  /** The entries that no member has sent in the last search, although all have answered. */
+  readonly unobtainable = new WeakSet<CorruptEntry>();
   /** True if every other node has answered that it cannot supply the corrupt compacted files. */
   areFilesLost = false;
 
@@ -68,6 +70,13 @@ export class UnrepairedCorruption {
   /** The lowest corrupt entry that consensus has to wait for. */
   get firstFaulty(): CorruptEntry | undefined {
     return this.#parts.log.corrupt.find((entry) => !this.#isSetAside(entry));
+  }
+
+  /** Whether this node cannot campaign, and no repair will change that. */
+  get barsCampaign(): boolean {
+    const { core, log } = this.#parts;
+    const needed = core.neededToCampaign;
+    return log.corrupt.some((entry) => entry.index === needed && this.unobtainable.has(entry));
   }
 
   /** Whether this node can neither commit nor acknowledge, and no repair is under way. */

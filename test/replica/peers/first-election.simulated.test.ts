@@ -1,9 +1,12 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../../src/common/brand.ts";
 import { DEFAULT_LOG } from "../../../src/common/log-id.ts";
+import type { LogApi } from "../../../src/node/node-api.ts";
 import type { LogEnds } from "../../../src/raft/index.ts";
 import { ClosedLog } from "../../../src/node/named-logs/closed-log.ts";
+import { LOGS_PATH } from "../../../src/testing/sim/cluster/sim-log.ts";
 import type { SimulationOptions } from "../../../src/testing/sim/options.ts";
+import { stopCleanly } from "../../../src/testing/sim/matrix/cluster-image.ts";
 import type { Handshake } from "../../../src/transport/peer-transport.ts";
 import { gathered, putBack } from "../../backups/rescue/copied-directories.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
@@ -58,6 +61,17 @@ async function muteKeeper(cluster: SmallCluster): Promise<void> {
   replica()?.core.hold();
 }
 
+/** Returns where the log's last entry begins and ends on this node's disk. */
+async function lastEntryOf(cluster: SmallCluster, log: LogApi) {
+  const { lastIndex } = log.status().raft!;
+  const { file, position, frame } = await cluster.result(log.replica().reader.entry(lastIndex));
+  const folder = log.id === DEFAULT_LOG.id ? "data" : `${LOGS_PATH}/${log.id}`;
+  return { path: `${folder}/log/${file}`, start: position, end: position + frame.length };
+}
+
+/** With this byte corrupt, an entry without records may be a configuration. */
+const HEADER_BYTE = 9;
+
 describe("two disks that are set back to copies from the same term", () => {
   it("lose no record of a quiescent log if all nodes start together", async () => {
     const { cluster, ids } = await setBack();
@@ -94,6 +108,36 @@ describe("two disks that are set back to copies from the same term", () => {
       .problems();
     expect(problems).toMatchObject([{ what: expect.stringContaining("until n1 has recovered") }]);
     await expectKept(cluster, ids);
+  });
+
+  it("lose none if the third node needs a repair before it can campaign", async () => {
+    const cluster = await SmallCluster.started(3);
+    await cluster.agreed();
+    const withoutEntry = gathered([cluster.host("n2")]);
+    const { settings } = (await cluster.leadingLog()).replica();
+    await cluster.result(settings.change({ retentionMs: 600_000 }));
+    await cluster.agreed();
+    await cluster.simulation.runFor(8000);
+    const withEntry = gathered([cluster.host("n3")]);
+
+    const keeper = cluster.host("n1").node!.defaultLog;
+    const { path, start: position } = await lastEntryOf(cluster, keeper);
+    const { lastIndex } = keeper.status().raft!;
+    await cluster.appendTo(DEFAULT_LOG.id, "kept");
+    await cluster.until("n1 has it", () => keeper.status().raft!.durableIndex > lastIndex);
+    cluster.stop();
+    putBack(withoutEntry, cluster.host("n2"));
+    putBack(withEntry, cluster.host("n3"));
+    cluster.host("n1").disk.flip(path, position + HEADER_BYTE);
+
+    // The only intact copy of the entry comes late, and is slow to be written.
+    start(cluster, "n1", "n2");
+    await cluster.simulation.runFor(2000);
+    expect(cluster.host("n1").node?.defaultLog.status().corruption).toBeDefined();
+    const slow = { operation: "write", path: /\.log$/, effect: "slow", delayMs: 3000 } as const;
+    cluster.host("n1").disk.fault({ ...slow, times: 1 });
+    start(cluster, "n3");
+    await expectKept(cluster, [DEFAULT_LOG.id]);
   });
 
   it("elect nobody after the third node has died, until it returns", async () => {
@@ -176,6 +220,34 @@ describe("a cluster whose disks are intact", () => {
     await cluster.simulation.runFor(60_000);
     expect(await recoveryMs(cluster, ids)).toBeLessThan(6000);
   });
+
+  it.each(["default", "named"])(
+    "does not wait for a longer %s log whose node can never campaign",
+    async (kind) => {
+      const cluster = await SmallCluster.started(5);
+      const id = kind === "named" ? await cluster.create("orders") : DEFAULT_LOG.id;
+      await cluster.appendTo(id, "kept");
+      await cluster.simulation.runFor(1000);
+
+      const log = await cluster.leaderOf(id);
+      const { nodeId } = log.status().raft!;
+      const { path, end } = await lastEntryOf(cluster, log);
+      const others = cluster.simulation.hosts.filter((host) => host.nodeId !== nodeId);
+      for (const host of others) cluster.simulation.kill(host);
+      const { settings } = log.replica();
+      settings.change({ retentionMs: 600_000 }).catch(() => {});
+      await cluster.simulation.runFor(3000);
+      await stopCleanly(cluster.simulation);
+      cluster.host(nodeId).disk.flip(path, end + HEADER_BYTE);
+
+      // The others first hear of the longer log while its node still hopes for a repair.
+      start(cluster, nodeId);
+      const restarted = () => cluster.host(nodeId).node?.find(id)?.status();
+      await cluster.until("it asks in vain", () => restarted()?.corruption !== undefined);
+      start(cluster, ...others.map((host) => host.nodeId));
+      expect(await recoveryMs(cluster, [id])).toBeLessThan(3000);
+    },
+  );
 
   const FAR = { index: LogIndex(900), term: Term(9) };
   const NEAR = { index: LogIndex(1), term: Term(1) };

@@ -238,8 +238,6 @@ function hasMajority(nodes: readonly NodeId[], stretch: Stretch): boolean {
 const LEADER_DUE_TIMEOUTS = 3;
 /** A node that has just started waits this many election timeouts for a voter that is silent. */
 const SILENT_VOTER_TIMEOUTS = 3;
-/** It waits this many for a voter with a longer log, which may have acknowledged entries. */
-const LONGER_LOG_TIMEOUTS = 10;
 /** Without faults, a node resumes reading a paused stream within this time. */
 const LONGEST_PAUSE_MS = 10_000;
 
@@ -264,17 +262,6 @@ function startsBesideDeadNode({ faults = [], trace }: RunRecord, sinceMs: number
   );
 }
 
-/** Whether the votes after `sinceMs` waited for a longer log, while a corrupt entry held it up. */
-function waitsForCorruptLog(trace: RunRecord["trace"], sinceMs: number): boolean {
-  const later = trace.filter(({ time }) => time >= sinceMs);
-  const wonMs = later.find(({ event }) => event === "election.won")?.time ?? Infinity;
-  const before = later.filter(({ time }) => time < wonMs);
-  return (
-    before.some(({ event }) => event === "entry.unrepaired") &&
-    before.some(({ facts }) => facts["reason"] === "a member has more")
-  );
-}
-
 export const liveness = defineCheck({
   name: "liveness",
   id: "K16 liveness",
@@ -296,7 +283,6 @@ export const liveness = defineCheck({
     const timeouts =
       LEADER_DUE_TIMEOUTS +
       (hasHeldBack(trace, healedMs) ? 1 : 0) +
-      (waitsForCorruptLog(trace, healedMs) ? LONGER_LOG_TIMEOUTS : 0) +
       (startsBesideDeadNode(record, healedMs - silentMs) ? SILENT_VOTER_TIMEOUTS : 0);
     const leaderDueMs =
       timing === undefined

@@ -3,13 +3,11 @@ import { liveness } from "../../../../src/testing/sim/checkers/stability.ts";
 import { goodRun } from "./support/good-run.ts";
 import { TraceBuilder } from "./support/trace-builder.ts";
 
-const REFUSED = ["n2", 1, "vote.refused", { reason: "a member has more" }] as const;
-const CORRUPT = ["n3", 1, "entry.unrepaired", {}] as const;
-
 /** The faults end at 1000 ms, and the election timeout is 100 ms. */
-function isBlamed(leaderMs: number, events: readonly (typeof REFUSED | typeof CORRUPT)[]): boolean {
+function isBlamed(leaderMs: number): boolean {
   const trace = new TraceBuilder();
-  for (const [node, term, event, facts] of events) trace.add(1100, node, term, event, facts);
+  trace.add(1100, "n2", 1, "vote.refused", { reason: "a member has more" });
+  trace.add(1100, "n3", 1, "entry.unrepaired", {});
   trace.add(leaderMs, "n1", 2, "election.won");
 
   const later = { acknowledgedMs: leaderMs, equalMs: leaderMs };
@@ -19,13 +17,8 @@ function isBlamed(leaderMs: number, events: readonly (typeof REFUSED | typeof CO
 }
 
 describe("the liveness check", () => {
-  it("allows ten more timeouts for a vote that waits for a longer log with a corrupt entry", () => {
-    expect(isBlamed(2300, [REFUSED, CORRUPT])).toBe(false);
-    expect(isBlamed(2301, [REFUSED, CORRUPT])).toBe(true);
-  });
-
-  it("allows no more time for only the wait, or only the corrupt entry", () => {
-    expect(isBlamed(1301, [REFUSED])).toBe(true);
-    expect(isBlamed(1301, [CORRUPT])).toBe(true);
+  it("allows no more time for a vote that waits for a longer log with a corrupt entry", () => {
+    expect(isBlamed(1300)).toBe(false);
+    expect(isBlamed(1301)).toBe(true);
   });
 });

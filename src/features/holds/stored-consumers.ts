@@ -118,9 +118,10 @@ export class StoredConsumers implements SiblingLog {
       found.push({ kind: "Kafka group", log, offset: start, name, lacksPosition: true });
     }
 
-    const hold = state.holds.taken.find((one) => one.source === source);
-    if (hold !== undefined) {
-      found.push({ kind: "hold", log, offset: hold.offset, name: () => undefined });
+    // A hold on this log itself needs no entry, because only this leader decides on retention.
+    const holds = [...state.holds.taken, ...(source === log.id ? this.#wanted : [])];
+    for (const { offset } of holds.filter((one) => one.source === source)) {
+      found.push({ kind: "hold", log, offset, name: () => undefined });
     }
 
     return found;
@@ -255,9 +256,9 @@ export class StoredConsumers implements SiblingLog {
   ): Promise<T> {
     const { leader, logRef } = this.#context;
     const holds = positions.map(({ source = logRef.id, ...rest }) => ({ ...rest, source }));
-    if (holds.every(({ source }) => source === logRef.id && !this.#keepsUnprocessed(source))) {
-      return change(holds.map(() => 0));
-    }
+    const needsNone = ({ isOfQueue = false, source }: WantedHold & Position): boolean =>
+      source === logRef.id && !isOfQueue && !this.#keepsUnprocessed(source);
+    if (holds.every(needsNone)) return change(holds.map(() => 0));
 
     if (!this.#replica.proposals.open) throw leader.refusal();
     const { term } = leader;
@@ -320,6 +321,13 @@ export class StoredConsumers implements SiblingLog {
     throw unconfirmed();
   }
 
+  /** Returns this log's start offset, once what retention has already proposed is applied. */
+  async #settledStart(): Promise<number> {
+    const { proposals, truncation } = this.#replica;
+    if (truncation.isProposing) await proposals.appendMaintenance(["noop"]);
+    return this.state.logStartOffset;
+  }
+
   /**
    * Asks retention to keep the records of the log `hold.source` from `hold.offset` on, by
    * committing an entry in this log. Waits until the source log's leader confirms the request, and
@@ -332,6 +340,7 @@ export class StoredConsumers implements SiblingLog {
     const listIn = (state: LogState) =>
       state.holds.consumerLogs ?? (isOfQueue && !isOwn ? queueLogsOf(state) : undefined);
 
+    if (isOwn && isOfQueue && listIn(this.state) === undefined) return this.#settledStart();
     if (!isOwn) await this.#learnSettings(source);
     const copy = neighbour(source);
     if (copy === undefined || listIn(copy.state) === undefined) return 0;

@@ -112,6 +112,34 @@ describe("retention.ms", () => {
     expect(await settledStart()).toBe(2);
   });
 
+  it.each([
+    ["before", 5],
+    ["after", 0],
+  ])("takes no job of a new queue if it decides just %s the creation", async (moment, start) => {
+    const { cluster, replicaOf, set, settledStart, simulation } = await started(5);
+    const { consumers, state, truncation } = await replicaOf(SOURCE);
+    const periodic = vi.spyOn(truncation, "checkRetention").mockReturnValue();
+    await set({ retentionMs: 1000 });
+    await cluster.result((await replicaOf(SOURCE)).maintenance.roll());
+    await simulation.runFor(20_000);
+
+    using holding = vi.spyOn(StoredConsumers.prototype, "whileHeld");
+    holding.mockImplementationOnce((positions, change) => {
+      periodic.mockRestore();
+      if (moment === "before") truncation.checkRetention();
+      return consumers.whileHeld(positions, (starts) => {
+        const creating = change(starts);
+        truncation.checkRetention();
+        return creating;
+      });
+    });
+    const worker = await RawWorker.join(cluster, { places: 1 });
+
+    expect(await settledStart()).toBe(start);
+    expect(worker.ended).toBeUndefined();
+    expect(state.queues.all()[0]?.next).toBeGreaterThanOrEqual(start);
+  });
+
   it("waits for a log that no node can read only if a queue there reads this log", async () => {
     const rig = await started(2, { nodes: 1 });
     const { cluster, replicaOf, set, settledStart, simulation } = rig;

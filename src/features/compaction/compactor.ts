@@ -221,14 +221,12 @@ export class Compactor implements Cleaner {
    * oldest job. But a snapshot may be an operator's, or older than a queue or the policy `compact`.
    */
   #awaitedJob({ last, order }: DueCompaction): Unprocessed | undefined {
-    const { budgets, state } = this.#context;
+    const { state } = this.#context;
     if (order.isPurge === true && state.settings?.maxCompactionLagMs !== undefined) {
       return undefined;
     }
 
     const job = this.#truncation.retentionInput().oldestJob();
-    // On a full disk, the log of a queue may not catch up before a compaction has made room.
-    if (job?.by === "unknown" && budgets.lowDisk.isLow) return undefined;
     return reaches(last, job) ? job : undefined;
   }
 

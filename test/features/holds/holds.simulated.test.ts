@@ -263,6 +263,38 @@ describe("retention.ms", () => {
   });
 });
 
+describe("a compaction on a disk that is low", () => {
+  it("waits while the node is behind in the log of a queue, and then goes on", async () => {
+    const muted = new Set<string>();
+    const rig = await started(0, {
+      deps: (nodeId, deps) => (nodeId === "n3" ? withMutedLogs(deps, muted) : deps),
+    });
+    const { cluster, other, replicaOf, set, simulation } = rig;
+    const behind = cluster.host("n3");
+    const hasSeen = (name: string) =>
+      simulation.trace.some(({ event, node }) => event === name && node === behind.nodeId);
+    await set({ cleanupPolicy: "compact" });
+    await createQueue(rig);
+    for (const value of "abc") await cluster.append("key", value);
+    for (const id of [SOURCE, other]) {
+      await cluster.result((await replicaOf(id)).transfer.request(cluster.host("n1").nodeId));
+    }
+    await cluster.result((await replicaOf(SOURCE)).maintenance.triggerSnapshot());
+
+    muted.add(other);
+    // The node first makes some room by itself, so the disk is filled twice.
+    for (let round = 0; round < 2; round++) {
+      leaveFree(behind, lowBytes(simulation.options) - 1000);
+      await simulation.runFor(15_000);
+    }
+    expect([hasSeen("disk.low"), hasSeen("compaction.started")]).toEqual([true, false]);
+
+    muted.clear();
+    await cluster.result((await replicaOf(other)).queues.command("send", { kind: "delete" }));
+    await cluster.until("it has compacted", () => hasSeen("compaction.finished"));
+  });
+});
+
 describe("retention.bytes", () => {
   it.each([
     ["local", {}],

@@ -46,7 +46,7 @@ async function deletesAtOnce(
   after: LogSettings,
   nowMs: number,
 ): Promise<boolean> {
-  const { logStartOffset } = await reader.offsets("linearizable");
+  const { highWatermark, logStartOffset } = await reader.offsets("linearizable");
   const segments = maintenance.retentionStatus().map(({ segment }) => segment);
   const oldest = segments.find((one) => one.nextOffset > Math.max(one.baseOffset, logStartOffset));
   if (oldest === undefined) return false;
@@ -67,6 +67,9 @@ async function deletesAtOnce(
   if (setting === "retentionMs") return isTooOld();
   if (setting === "retentionBytes") return isTooLarge;
   if (setting === "retentionKeepUnprocessed") return isTooLarge || isTooOld();
+  if (setting === "maxCompactionLagMs") {
+    return (maintenance.oldestJob()?.offset ?? highWatermark) < highWatermark;
+  }
 
   // The other settings concern tombstones, which must first be old enough for a compaction.
   const staysMs = setting === "minCompactionLagMs" ? 0 : after.deleteRetentionMs;

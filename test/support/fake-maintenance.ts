@@ -13,6 +13,7 @@ import { DEFAULT_LOG_SETTINGS, type LogSettings } from "../../src/statemachine/s
 export class FakeMaintenance implements MaintenanceApi {
   readonly calls: string[] = [];
   readonly unprocessed = () => undefined;
+  readonly oldestJob = () => undefined;
   current: LogSettings = DEFAULT_LOG_SETTINGS;
   segments: readonly SegmentRetention[] = [];
   snapshot: SnapshotStatus = { index: LogIndex(0), checkpoints: [], corrupt: [], transfers: [] };

@@ -36,6 +36,8 @@ export interface MaintenanceApi {
   roll(withoutRecords?: boolean): Promise<LogIndex>;
   /** Returns the oldest record that a consumer still needs, or undefined if none is needed. */
   unprocessed(): Unprocessed | undefined;
+  /** Returns the oldest job that is not closed, or undefined if no queue reads the log. */
+  oldestJob(): Unprocessed | undefined;
   /**
    * Explains why each segment is kept. Compacted segments come first, then those of the log, oldest
    * first.

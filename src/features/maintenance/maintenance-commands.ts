@@ -245,6 +245,10 @@ export class MaintenanceCommands implements MaintenanceApi {
     return this.#truncation.retentionInput().unprocessed();
   }
 
+  oldestJob(): Unprocessed | undefined {
+    return this.#truncation.retentionInput().oldestJob();
+  }
+
   #needLeader(): void {
     if (this.#truncation.isStopped || !this.#proposals.open) throw this.#context.leader.refusal();
   }

@@ -12,6 +12,10 @@ export interface Deletion {
   readonly records: string;
 }
 
+function hasDeadline({ maxCompactionLagMs }: Settings): boolean {
+  return typeof maxCompactionLagMs === "number";
+}
+
 /** Describes the records that the settings `after` would delete and the settings `before` keep. */
 export function deletionsBy(before: Settings, after: Settings): readonly Deletion[] {
   const lowered = (name: Limit, applies: typeof deletes, records: (limit: string) => string) => {
@@ -56,9 +60,11 @@ export function deletionsBy(before: Settings, after: Settings): readonly Deletio
     compactionKeepLastRecord:
       compacts(after) &&
       turnedOff("compactionKeepLastRecord", "an expired tombstone at the end of the log"),
-    // These two decide only whether and how soon the limits above apply.
+    // Without this setting, a compaction waits for the jobs.
+    maxCompactionLagMs:
+      !hasDeadline(before) && hasDeadline(after) && "replaced records, even jobs that have not run",
+    // This decides only whether the limits above apply.
     cleanupPolicy: false,
-    maxCompactionLagMs: false,
   };
   return Object.entries(found).flatMap(([setting, records]) =>
     records === false ? [] : { setting: setting as DeletingSetting, records },

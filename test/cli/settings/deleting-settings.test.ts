@@ -71,6 +71,7 @@ describe("a change of settings", () => {
     ["", COMPACT, /all records of a key but the newest/],
     [`${COMPACT} min.compaction.lag.ms=1h`, COMPACT, /all records of a key but the newest/],
     [COMPACT, `${COMPACT} delete.retention.ms=1s`, /^tombstones/],
+    [COMPACT, `${COMPACT} max.compaction.lag.ms=1d`, /jobs that have not run/],
   ])("deletes records if it goes from '%s' to '%s'", (before, after, records) => {
     const deletions = deletionsBy(settings(before), settings(after));
     expect(deletions.map((one) => one.records).join()).toMatch(records);
@@ -81,6 +82,7 @@ describe("a change of settings", () => {
     ["retention.ms=1h", "retention.ms=unlimited"],
     ["retention.ms=1h", "retention.ms=1h segment.bytes=1MiB"],
     [COMPACT, "cleanup.policy=delete"],
+    [`${COMPACT} max.compaction.lag.ms=7d`, `${COMPACT} max.compaction.lag.ms=1d`],
     [COMPACT, "cleanup.policy=compact,delete"],
     ["", "delete.retention.ms=1s local.retention.ms=1s"],
   ])("deletes no records if it goes from '%s' to '%s'", (before, after) => {

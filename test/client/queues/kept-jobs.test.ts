@@ -119,6 +119,23 @@ describe("A queue on a compacted log", () => {
     expect(runs).toHaveLength(CHANGES.length);
   });
 
+  it("loses jobs to a new deadline for erasures only after a confirmation", async () => {
+    const { bills, cluster, order, orders, start } = await withIdleQueue();
+    await orders.admin.changeSettings(COMPACT);
+    await order(CHANGES);
+    const deadline = { maxCompactionLagMs: 10_000 };
+
+    await expect(orders.admin.changeSettings(deadline)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining("jobs that have not run"),
+      hint: expect.stringContaining("confirmDeletion: true"),
+    });
+
+    start(() => undefined);
+    await cluster.until(async () => (await bills.admin.describeQueue("billing")).lag === 0);
+    expect(await orders.admin.changeSettings(deadline)).toMatchObject(deadline);
+  });
+
   it("does not delay an erasure", async () => {
     const { cluster, order, orders, values } = await withIdleQueue();
     await orders.admin.changeSettings(

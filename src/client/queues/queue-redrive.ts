@@ -84,10 +84,13 @@ interface DeadLetterLog {
   readonly isRestored: boolean;
   /** True if `from` concerns only these letters, and none of another partition. */
   readonly isAlone: boolean;
-  /** The producers for this partition of the deleted logs, until it has progress of its own. */
+  /** The producer for this partition of the only deleted log, until it has progress of its own. */
   readonly ofDeleted: readonly WireName[];
-  /** Likewise those of the logs that still exist, if the caller has named this one beside them. */
-  readonly ofPresent: readonly WireName[];
+  /**
+   * Likewise those of the logs that may be its original or not: several deleted ones, and those
+   * that still exist, if the caller has named this one beside them.
+   */
+  readonly ofUncertain: readonly WireName[];
   /** Returns the end of the letters that name another log, of which the source is a copy. */
   readonly formerEnd: (log: string) => number;
 }
@@ -260,10 +263,16 @@ class Redrive {
       const producerName = redriveName(id, this.#name, partition);
       const progressIn = (ids: readonly string[]) =>
         earlier?.next ? [] : ids.flatMap((one) => progressOf(one, partition) ?? []);
+      // A restored log does not know its original, and another log's progress would skip letters.
+      const deleted = progressIn(missing);
+      const areSeveral = missing.length > partitions || deleted.length > 1;
       const others = {
         isAlone: this.#isWhole && partitions === 1,
-        ofDeleted: progressIn(missing),
-        ofPresent: progressIn(used.includes(id) ? [] : present),
+        ofDeleted: areSeveral ? [] : deleted,
+        ofUncertain: progressIn([
+          ...(areSeveral ? missing : []),
+          ...(used.includes(id) ? [] : present),
+        ]),
       };
       const formerEnd = formerEndsIn(names, isRestored ? [id, ...missing] : [id]);
       found.push({ context, first, end, producerName, earlier, isRestored, ...others, formerEnd });
@@ -297,8 +306,8 @@ class Redrive {
     const unsent = letters.filter((letter) => !log.ofDeleted.some((by) => hasPassed(by, letter)));
     if (unsent.length < letters.length && !log.isRestored) throw this.#maybeSentError(log);
 
-    // The present log has lost these letters, either before or after they were sent.
-    const passed = log.ofPresent.find((by) => unsent.some((letter) => hasPassed(by, letter)));
+    // Only the caller can know whether the letters that were sent from that log are these.
+    const passed = log.ofUncertain.find((by) => unsent.some((letter) => hasPassed(by, letter)));
     if (passed !== undefined && this.#options.from === undefined) {
       throw this.#passedError(log, passed);
     }

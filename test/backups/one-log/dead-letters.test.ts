@@ -11,6 +11,8 @@ import { contentsOf, founded, type LogOperator, partitionsIn } from "./log-opera
 class Shop {
   readonly cluster: SmallCluster;
   readonly operator: LogOperator;
+  /** The log to which the workers write their letters. */
+  deadLetters = "dead";
   readonly #partitions: number;
 
   constructor(operator: LogOperator, partitions = 1) {
@@ -49,7 +51,7 @@ class Shop {
       await log.producer().appendBatch(values.map((value) => ({ key: this.#keyOf(value), value })));
 
       const stop = new AbortController();
-      const options = { maxAttempts: 1, deadLetters: "dead", signal: stop.signal };
+      const options = { maxAttempts: 1, deadLetters: this.deadLetters, signal: stop.signal };
       const working = log.queue("mail", { codec: codecs.text }).work(({ value }) => {
         if (values.includes(value ?? "")) throw new Error("no address");
       }, options);
@@ -138,6 +140,26 @@ describe("a redrive after a restore of the log of dead letters", () => {
     await expect(shop.redrive("jobs")).rejects.toMatchObject(askedForName);
     await shop.redrive("jobs", { deadLetters: "dead" });
     expect(await shop.values("jobs")).toBe("aabb");
+  });
+
+  it("does not skip letters for the progress in another log that is deleted too", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.cluster.create("later");
+    shop.deadLetters = "later";
+    await shop.fail("jobs", "b");
+    await shop.operator.backUp();
+    for (const name of ["dead", "later"]) {
+      await shop.cluster.delete((await partitionsIn(shop.cluster, name))[0]);
+      if (name === "dead") await shop.redrive("jobs");
+    }
+    await shop.operator.restore("dead", "dead");
+
+    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject({
+      hint: expect.stringContaining("an earlier --from sends them"),
+    });
+    await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
+    expect(await shop.redrive("jobs")).toMatchObject({ redriven: 0, skipped: 1 });
+    expect(await shop.values("jobs")).toBe("abba");
   });
 
   it("remembers the new log although it had no letter to send", async () => {

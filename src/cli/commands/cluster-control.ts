@@ -258,7 +258,8 @@ export const resume = defineCommand({
 export const isolate = defineCommand({
   details:
     "Needs a cluster of `npm start` or `balsa cluster up --faults`. Each named node is cut\n" +
-    "off from all others until `balsa cluster heal`, even if it restarts. Clients still reach it.\n\n" +
+    "off from all others until `balsa cluster heal`, even if it restarts. Clients still reach\n" +
+    "it.\n\n" +
     "A cut link leads into a proxy in the supervisor, which must have started every member.\n" +
     "While a node is isolated, a rolling restart and a chaos run fail.",
   positionals: nodePositional,

@@ -20,7 +20,7 @@ import { printObject, printRows, writeText } from "../output/output.ts";
 export const repair = defineCommand({
   details:
     "Lists what is wrong in any log, and what can repair it. Changes nothing without --apply.\n\n" +
-    "mend    this disk: a record from its second copy, index entries and footers from the frames\n" +
+    "mend    this disk: a record from its second copy, index entries and footers from frames\n" +
     "start   the next start of the node; nothing is lost until then\n" +
     "peers   the other nodes: the node fetches the bytes; a single node needs a backup\n" +
     "stuck   nothing; the node does not start, closes the log, or takes part without a vote\n" +

@@ -73,7 +73,8 @@ export const tail = defineCommand({
     "  \\n newline   \\t tab   \\0 zero byte   \\xHH any byte\n\n" +
     "Any node serves reads. By default the output includes everything that was acknowledged\n" +
     "before the command started; --from-node reads one node's own copy.\n\n" +
-    "The name of a topic means all its partitions, each in order. An offset needs one: orders@2.\n\n" +
+    "The name of a topic means all its partitions, each in order. An offset needs one\n" +
+    "partition, such as orders@2.\n\n" +
     "--group commits every second, at SIGINT or SIGTERM, and when the output fails. Exit\n" +
     "code 3 when records that should be printed have been deleted.",
   flags,

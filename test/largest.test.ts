@@ -15,7 +15,7 @@ import {
 } from "../src/features/queues/job-budget.ts";
 import { bytesOf, OUTCOME_OVERHEAD_BYTES } from "../src/features/queues/joined-worker.ts";
 import { type Control, decodeControl, encodeControl } from "../src/statemachine/control.ts";
-import { MAX_NAME_BYTES, MAX_NAMES } from "../src/statemachine/positions.ts";
+import { MAX_NAME_BYTES, MAX_NAMES, REMEMBERED_APPENDS } from "../src/statemachine/positions.ts";
 import { JOB_ROW_BYTES, OpenJobs } from "../src/statemachine/open-jobs.ts";
 import { queuesImage } from "../src/statemachine/queue-image.ts";
 import { type Queue, QueueTable } from "../src/statemachine/queues.ts";
@@ -213,7 +213,15 @@ describe("The largest checkpoint", () => {
     const positions = constantOf("MAX_KAFKA_POSITIONS") + 3 * MAX_NAMES;
     const texts = constantOf("MAX_KAFKA_METADATA_BYTES") + constantOf("MAX_GENERATIONS_BYTES");
     const positionBytes = jsonBytes({ ...opened, name: "n".repeat(2 * MAX_NAME_BYTES) });
+    const requestBytes = jsonBytes({
+      ...opened,
+      name: "",
+      latest: many(REMEMBERED_APPENDS, many(5, BIG)),
+      progress: { steps: [{ partitions: limits.MAX_LOGS, sequence: 0 }], storedBelow: 0 },
+      usedMs: BIG,
+    });
     const bytes =
+      limits.MAX_REQUEST_NAMES * requestBytes +
       limits.MAX_RUNNING_JOB_BYTES +
       jobs * JOB_ROW_BYTES +
       positions * positionBytes +

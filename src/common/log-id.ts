@@ -41,7 +41,16 @@ const EARLY_LOG_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
 /** @param token the random part, if the caller has drawn it */
 export function newLogId(sequence: number, random: Random, token?: string): LogId {
-  return `${sequence}-${token ?? randomHex(random, RANDOM_BYTES)}`;
+  return `${sequence}-${token ?? newLogToken(random)}`;
+}
+
+export function newLogToken(random: Random): string {
+  return randomHex(random, RANDOM_BYTES);
+}
+
+/** Returns the random part of an id. The partitions that a topic is created with share it. */
+export function tokenOf(id: LogId): string {
+  return id.slice(id.indexOf("-") + 1);
 }
 
 export function isDefaultLog({ id }: Pick<LogRef, "id">): boolean {

@@ -4,7 +4,7 @@ import { deletedSource, otherSource, unknownGroup } from "../../common/log-error
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { exactName, namesOnePartition, needsPartition } from "../../common/partition-name.ts";
-import { homeOfPosition, positionName } from "../../common/position-of-partition.ts";
+import { positionName } from "../../common/position-of-partition.ts";
 import { topicOf } from "../../common/topics.ts";
 import type { NamesResponse } from "../../wire/messages/log-messages.ts";
 import {
@@ -19,6 +19,7 @@ import { checkSeekIsGiven } from "../producer/append-arguments.ts";
 import { startOffset } from "../reading/positions.ts";
 import { checkFrom, type From } from "../reading/read-options.ts";
 import { allChanges, allOrFirstError } from "../topics/each-partition.ts";
+import { homeOfNewPosition } from "../topics/positions-of-source.ts";
 import { Topic } from "../topics/topic.ts";
 import { type Position, positionsIn } from "./joined-groups.ts";
 import { confirmedNames } from "./names.ts";
@@ -154,7 +155,7 @@ async function groupTargets(
   // Under the name of one partition, a position that is not found may be in another partition.
   const adds = options.create || (isWhole && !namesOnePartition(context.binding.givenName));
 
-  const targets = partitions.flatMap((partition): Target[] => {
+  const targetsIn = async (partition: ClientContext): Promise<Target[]> => {
     const number = partition.binding.partition;
     const found = stored.find((one) => one.partition === number);
     if (found !== undefined) {
@@ -165,9 +166,10 @@ async function groupTargets(
     if (isOwn) return [{ home: partition, name: group, source: partition, previousOffset: null }];
 
     const index = isWhole || partitions.length > 1 ? number : 0;
-    const home = own[homeOfPosition(index, own.length)] as ClientContext;
+    const home = index === 0 ? context : await homeOfNewPosition(context, partition, options);
     return [{ home, name: positionName(group, index), source: partition, previousOffset: null }];
-  });
+  };
+  const targets = (await allOrFirstError(partitions.map(targetsIn))).flat();
   if (targets.length === 0) throw about(otherSource(group));
   return targets;
 }

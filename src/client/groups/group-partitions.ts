@@ -42,7 +42,7 @@ export class GroupPartitions {
       (await positionIn(...query)) !== undefined;
     const place =
       this.#places.get(index) ??
-      (await placeOfPosition(this.#own, this.#name, index, has, { signal }));
+      (await placeOfPosition(this.#own, this.#name, source, index, has, { signal }));
     return { ...this.#places.getOrInsert(index, place), source };
   }
 

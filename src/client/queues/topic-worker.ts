@@ -205,7 +205,7 @@ export class TopicWorker<V> {
     const { home, name }: PositionPlace =
       topic === own
         ? { home: source, name: queue }
-        : await placeOfPosition(own, queue, partition, hasQueue, { signal });
+        : await placeOfPosition(own, queue, source, partition, hasQueue, { signal });
     const firstPartition =
       partition === 0
         ? undefined

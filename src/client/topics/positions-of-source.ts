@@ -1,7 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { homeOfPosition, positionName, possibleHomes } from "../../common/position-of-partition.ts";
 import { Scope } from "../../common/scope.ts";
-import type { CallOptions, ClientContext } from "../connection/calls.ts";
+import { type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
 import { Topic } from "./topic.ts";
 
 /** Where a group or a queue stores its position for one partition of its source. */
@@ -21,34 +21,41 @@ export type HasPosition = (
 /**
  * Finds the position for one partition of a source, or else the place for a new one.
  * @param own the handle of the log that has the group or the queue
- * @param sourcePartition the index among the partitions that the source's name means, so 0 for a
- *   source such as `orders@2`
+ * @param source one of the partitions that the source's name means
+ * @param index its index among them, so 0 for a source such as `orders@2`
  */
 export async function placeOfPosition(
   own: ClientContext,
   groupOrQueue: string,
-  sourcePartition: number,
+  source: ClientContext,
+  index: number,
   hasPosition: HasPosition,
   options: CallOptions = {},
 ): Promise<PositionPlace> {
-  const name = positionName(groupOrQueue, sourcePartition);
-  if (sourcePartition === 0) return { home: own, name };
+  const name = positionName(groupOrQueue, index);
+  if (index === 0) return { home: own, name };
 
-  const topic = Topic.of(own);
-  let partitions = await topic.current(options);
-  while (partitions.length > 1) {
-    const homes = possibleHomes(sourcePartition, partitions.length);
-    const candidates = homes.map((home) => partitions[home] as ClientContext);
-    const found = await firstThatHas(candidates, name, hasPosition, options);
-    if (found !== undefined) return { home: found, name };
+  const home = await homeOfNewPosition(own, source, options);
+  const { known } = Topic.of(own);
+  if (known.length === 1) return { home, name };
+  const candidates = possibleHomes(index, known.length).map((at) => known[at] as ClientContext);
+  return { home: (await firstThatHas(candidates, name, hasPosition, options)) ?? home, name };
+}
 
-    // After an extension during the search, another member would choose another place.
-    const searched = partitions.length;
-    partitions = await topic.current(options);
-    if (partitions.length === searched) break;
-  }
-  const home = partitions[homeOfPosition(sourcePartition, partitions.length)] as ClientContext;
-  return { home, name };
+/** Returns the partition of `own` that stores a new position for a partition of the source. */
+export async function homeOfNewPosition(
+  own: ClientContext,
+  source: ClientContext,
+  options: CallOptions,
+): Promise<ClientContext> {
+  // The source comes first, so that the list has all partitions that are older than it.
+  const id = await logIdOf(source, options);
+  const partitions = await Topic.of(own).current(options);
+  if (partitions.length === 1) return own;
+
+  const ids = await Promise.all(partitions.map((one) => logIdOf(one, options)));
+  const { partition } = source.binding;
+  return partitions[homeOfPosition({ partition, id }, ids)] as ClientContext;
 }
 
 /** Asks all at once, so that a broken partition does not hide a position in another. */

@@ -13,6 +13,7 @@ import {
   type LogId,
   type NamedLog,
   newLogId,
+  newLogToken,
 } from "../../common/log-id.ts";
 import { partitionName, partitionsOf } from "../../common/partition-name.ts";
 import { Sequencer } from "../../common/promises.ts";
@@ -243,8 +244,9 @@ export class CatalogueChanges implements CatalogueApi {
       if (existing === undefined || !hasToken(existing, token)) {
         const settings = this.#settingsOfNew(name, changes, partitions, replica);
         checkToken(token);
+        const shared = token ?? newLogToken(this.#defaultLog.context.random);
         return partitionNames(name, partitions).map((one) => {
-          return { name: one, settings, token, done: one === name ? done : undefined };
+          return { name: one, settings, token: shared, done: one === name ? done : undefined };
         });
       }
 

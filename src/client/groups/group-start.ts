@@ -1,6 +1,6 @@
-// `from` applies to a new group. A group that exists reads a partition without a position from its
-// start, because that partition is new. A group exists once partition 0 has its position, so a new
-// group creates that position last.
+// `from` applies to a new group. A group that exists reads a partition without a position from
+// offset 0, because that partition is new. A group exists once partition 0 has its position, so a
+// new group creates that position last.
 import { LogError } from "../../common/errors.ts";
 import { sleep } from "../../common/scope.ts";
 import type { ClientContext } from "../connection/calls.ts";
@@ -8,6 +8,7 @@ import { Backoff } from "../connection/retries.ts";
 import { dependsOnEnd, EarlyStart, holdUntilPartitionsKnown } from "../reading/early-start.ts";
 import { type SearchOptions, startOffset } from "../reading/positions.ts";
 import type { From, KeyFilter } from "../reading/read-options.ts";
+import { isTrimmed } from "../topics/is-trimmed.ts";
 import type { GroupPartitions } from "./group-partitions.ts";
 
 /** Where the group begins in a partition in which it has no position. */
@@ -83,10 +84,14 @@ export class GroupStart {
       return { firstOffset: stored, firstMayRise };
     }
 
-    const count = this.#partitionsAtCall ?? 1;
-    if (from !== "start" && count > 1 && !(await this.#hasPosition(0, signal))) {
+    const atCall = this.#partitions.topic.known.slice(0, this.#partitionsAtCall ?? 1);
+    const mustBeLast =
+      atCall.length > 1 &&
+      !(await this.#hasPosition(0, signal)) &&
+      (from !== "start" || (await isTrimmed(atCall, signal)));
+    if (mustBeLast) {
       this.#checkSuitsTopic();
-      for (let index = 1; index < count; index++) await this.#untilCreated(index, signal);
+      for (let index = 1; index < atCall.length; index++) await this.#untilCreated(index, signal);
     }
     return { firstOffset, firstMayRise };
   }
@@ -94,16 +99,14 @@ export class GroupStart {
   async #ofFurther(index: number, signal: AbortSignal): Promise<FirstOffset> {
     // The partition's own position is asked first, so that it goes on while partition 0 is down.
     const isNewGroup =
-      this.#from !== "start" &&
       index < (this.#partitionsAtCall ?? Infinity) &&
+      (this.#from !== "start" || (await this.#offsetIn(index, signal)) > 0) &&
       !(await this.#hasPosition(index, signal)) &&
       !(await this.#hasPosition(0, signal));
-    if (isNewGroup) this.#checkSuitsTopic();
+    if (!isNewGroup) return { firstOffset: 0, firstMayRise: false };
 
-    const firstOffset = isNewGroup
-      ? await this.#offsetIn(index, signal)
-      : await startOffset(this.#partitions.sourceAt(index), "start", { signal });
-    return { firstOffset, firstMayRise: true };
+    this.#checkSuitsTopic();
+    return { firstOffset: await this.#offsetIn(index, signal), firstMayRise: true };
   }
 
   /** Returns the offset that `from` means in a partition. */

@@ -12,6 +12,7 @@ import {
   READ_TIMEOUT_MS,
 } from "../connection/calls.ts";
 import { isFinal } from "../connection/retries.ts";
+import { isTrimmed } from "../topics/is-trimmed.ts";
 import { placeOfPosition, type PositionPlace } from "../topics/positions-of-source.ts";
 import { Topic } from "../topics/topic.ts";
 import type { BusyKeys } from "./busy-keys.ts";
@@ -236,15 +237,19 @@ export class TopicWorker<V> {
     if (partition >= this.#firstPartitions) return undefined;
     const { name, own, start } = this.#queue;
     const offset = await start.offsetIn(source, this.#life.signal);
-    if (offset === undefined || partition > 0 || this.#unjoined.size === 0) return offset;
+    if (partition > 0 || this.#unjoined.size === 0) return offset;
 
     // Once the queue exists in partition 0, every other partition counts as new, and is read from
-    // its start. So partition 0 comes last, which is also right if this worker dies halfway.
+    // offset 0. So partition 0 comes last, which is also right if this worker dies halfway.
     using scope = new Scope().follow(this.#life.signal);
     const { signal } = scope;
     const othersJoined = within(signal, this.#othersJoined.promise);
-    const exists = hasQueue(own, name, { signal }).catch(() => false);
-    await Promise.race([othersJoined, exists.then((isSo) => (isSo ? undefined : othersJoined))]);
+    const { known } = Topic.of(source);
+    const mustBeLast = async (): Promise<boolean> =>
+      !(await hasQueue(own, name, { signal }).catch(() => false)) &&
+      (offset !== undefined || (await isTrimmed(known, signal)));
+    const turn = mustBeLast().then((isSo) => (isSo ? othersJoined : undefined));
+    await Promise.race([othersJoined, turn]);
     scope.end(new LogError("CLOSED", "the answer is no longer needed"));
     return offset;
   }

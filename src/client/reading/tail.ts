@@ -49,8 +49,10 @@ import { type Tail, TailLoops } from "./tail-loops.ts";
 export interface InnerTailOptions<V> extends PlainTailOptions<V> {
   /** Called when the loop has asked for the next record, and there is none before `position`. */
   readonly onPassed?: ((position: number) => void) | undefined;
-  /** Called after each answer of a node, once the loop has taken its records. */
+  /** Called after each answer of a node, at the latest once the loop has taken its records. */
   readonly onServed?: (() => void) | undefined;
+  /** The partition is newer than the tail's start, so every trimmed record counts as missed. */
+  readonly isInNewPartition?: boolean | undefined;
   /** Ends the loop if the name means several partitions, because the caller has given an offset. */
   readonly needsOnePartition?: boolean | undefined;
   /**
@@ -264,6 +266,7 @@ export class TailIterator<V> extends TailLoops<V> {
     // The stream meets a fault of this page again, and reports it.
     this.#position = first.start;
     const { next, records } = this.#unpack([first.page]);
+    this.#options.onServed?.();
     if (records.length > 0) yield records;
     if (next > this.#position) this.#pass(next);
   }
@@ -389,13 +392,13 @@ export class TailIterator<V> extends TailLoops<V> {
 
   /** Moves the position past trimmed records if that is allowed, and returns whether it did. */
   async #skip(logStartOffset = 0): Promise<boolean> {
-    const { from, onSkipped, onTrimmed } = this.#options;
+    const { from, isInNewPartition, onSkipped, onTrimmed } = this.#options;
     const position = this.#position ?? 0;
     if (logStartOffset <= position) return false;
 
     // If the log was trimmed between looking up the start and the first read, nothing is missed,
     // except for records that were appended after the call.
-    const isFixed = typeof from === "object" && "offset" in from;
+    const isFixed = isInNewPartition === true || (typeof from === "object" && "offset" in from);
     const lacksLater = startsAtCall(this.#options) && logStartOffset > (this.#asOf ?? 0);
     const isNewStart = !this.#begun && !isFixed && !lacksLater;
     if (!isNewStart && onTrimmed !== "skip-to-start") return false;
@@ -594,12 +597,18 @@ export class TailIterator<V> extends TailLoops<V> {
    * that no trim or compaction can pass it before the node reads.
    */
   async #lookUp(options: SearchOptions): Promise<void> {
-    const { from = "start", needsDeletions, to } = this.#options;
+    const { from = "start", isInNewPartition, needsDeletions, to } = this.#options;
     const ask = (more: Partial<OffsetsRequest>) => this.#offsets(options, more);
     const last = lastRecordsIn(from);
     if (this.#isHistory) this.#position ??= 0;
     if (last === undefined) {
-      this.#position ??= await offsetOf(from as From, (more) => ask({ ...more, needsDeletions }));
+      this.#position ??= await offsetOf(from as From, async (more) => {
+        const answer = await ask({ ...more, needsDeletions });
+        // Unless a record before the start time is left, the trimmed ones may have been wanted.
+        const { logStartOffset, offsetAtTimestamp = 0 } = answer;
+        const mayLack = isInNewPartition === true && offsetAtTimestamp <= logStartOffset;
+        return mayLack ? { ...answer, logStartOffset: 0, offsetAtTimestamp: 0 } : answer;
+      });
     }
 
     if (typeof to === "number") this.#end ??= to;

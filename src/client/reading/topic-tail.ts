@@ -178,6 +178,7 @@ export class TopicTail<V> extends TailLoops<V> {
       const options: InnerTailOptions<V> = {
         ...this.#options,
         from: isNew && dependsOnEnd(from) ? "start" : from,
+        isInNewPartition: isNew,
         maxBytes: this.#options.maxBytes ?? share,
         ...inPartition?.(partition, isNew),
         onServed: () => {

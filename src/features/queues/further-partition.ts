@@ -6,8 +6,8 @@ import { optionsMismatch } from "./queue-errors.ts";
 import type { FirstPartition, WantedQueue } from "./queues-api.ts";
 
 /**
- * Returns the queue to create. If only the partition is new, and not the queue, it begins at the
- * partition's start.
+ * Returns the queue to create. If only the partition is new, and not the queue, it begins at
+ * offset 0.
  * @throws LogError INVALID_ARGUMENT if partition 0 would refuse the worker
  */
 export async function wantedForPartition(wanted: WantedQueue): Promise<WantedQueue> {
@@ -17,7 +17,7 @@ export async function wantedForPartition(wanted: WantedQueue): Promise<WantedQue
 
   const mismatch = optionsMismatch({ ...wanted, source: firstPartition?.source }, first);
   if (mismatch !== undefined) throw mismatch;
-  return { ...wanted, first: undefined, window: first.definition.window };
+  return { ...wanted, isInNewPartition: true, window: first.definition.window };
 }
 
 /**

@@ -52,6 +52,8 @@ export interface WantedQueue {
   readonly window: number | undefined;
   /** The offset at which a new queue begins. If undefined, it begins at the oldest record. */
   readonly first: number | undefined;
+  /** If true, the queue begins at offset 0, and the records that are gone count as lost jobs. */
+  readonly isInNewPartition?: boolean | undefined;
   readonly reader: SourceReader;
   /** Set if the worker reads a whole topic, and this queue is for a partition after the first. */
   readonly firstPartition?: FirstPartition | undefined;

@@ -342,10 +342,11 @@ function stalledSinceMs(status: QueueStatus): number {
 
 /** @throws LogError OFFSET_TRIMMED | OFFSET_BEYOND_END if the source does not have that offset */
 function firstOffset(
-  { first, name }: WantedQueue,
+  { first, isInNewPartition, name }: WantedQueue,
   { highWatermark, logStartOffset }: LogOffsets,
   skipTrimmed: boolean,
 ): number {
+  if (isInNewPartition === true) return 0;
   if (first === undefined || (skipTrimmed && first < logStartOffset)) return logStartOffset;
   if (first >= logStartOffset && first <= highWatermark) return first;
 

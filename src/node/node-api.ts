@@ -112,6 +112,10 @@ export interface NodeApi {
   waitForLeader(id: LogId, signal: AbortSignal): Promise<void>;
   /** Returns the log with this name, or undefined if this node has not tried to open it yet. */
   named(name: string): LogApi | undefined;
+  /** Whether this node knows of a named log with this name, even if it has not opened it yet. */
+  knowsLog(name: string): boolean;
+  /** Whether the peers' answers tell of a named log that this node does not know yet. */
+  readonly lacksLogs: boolean;
   /** Returns the logs of this node, the default log first. Some may be closed as corrupt. */
   logs(): readonly LogApi[];
   readonly catalogue: CatalogueApi;

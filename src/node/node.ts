@@ -260,6 +260,14 @@ export class LogNode implements NodeApi {
     return name === this.#default.name ? this.#default : this.#named.named(name);
   }
 
+  knowsLog(name: string): boolean {
+    return this.#named.knows(name);
+  }
+
+  get lacksLogs(): boolean {
+    return !this.#named.knowsAllUpTo(this.#deps.transport.newestLog?.() ?? 0);
+  }
+
   logs(): readonly LogApi[] {
     return [this.#default, ...this.#named.withClosed()];
   }

@@ -228,7 +228,7 @@ class AppendStream {
   #checkPartitions(expected: number | undefined): void {
     if (expected === undefined) return;
     const { log, node } = this.#context;
-    if (node.named(partitionName(partitionOf(log.name).topic, expected)) === undefined) return;
+    if (!node.knowsLog(partitionName(partitionOf(log.name).topic, expected))) return;
     throw new LogError(
       "UNAVAILABLE",
       "the topic has new partitions, so the condition was not checked: repeat the append",

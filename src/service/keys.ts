@@ -7,7 +7,7 @@ import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
-import { partitionsBeside } from "./partitions-beside.ts";
+import { learnPartitions, mayMissPartitions, partitionsBeside } from "./partitions-beside.ts";
 import {
   frameBytes,
   offsetAfterFrames,
@@ -35,6 +35,7 @@ export async function getKey(
     readConsistency(consistency),
     options,
   );
+  if (mayMissPartitions(context, readConsistency(consistency))) await learnPartitions(context);
 
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);

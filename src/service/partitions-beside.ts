@@ -1,17 +1,38 @@
+import { LogError } from "../common/errors.ts";
+import { unconfirmedLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG } from "../common/log-id.ts";
 import { namesOnePartition, partitionName } from "../common/partition-name.ts";
+import type { Consistency } from "../replica/reads/read-api.ts";
 import type { ServiceContext } from "./context.ts";
+
+type LogOnNode = Pick<ServiceContext, "log" | "node">;
 
 /**
  * Returns the number of partitions if the log is the first of several. Answers to readers carry it,
  * so that a reader of the topic's bare name also learns of partitions that are added later.
  */
-export function partitionsBeside({
-  log,
-  node,
-}: Pick<ServiceContext, "log" | "node">): number | undefined {
-  if (log.name === DEFAULT_LOG.name || namesOnePartition(log.name)) return undefined;
+export function partitionsBeside({ log, node }: LogOnNode): number | undefined {
+  if (!isFirstPartition(log)) return undefined;
   let count = 1;
-  while (node.named(partitionName(log.name, count)) !== undefined) count++;
+  while (node.knowsLog(partitionName(log.name, count))) count++;
   return count > 1 ? count : undefined;
+}
+
+/**
+ * Whether {@link partitionsBeside} may miss a partition that has acknowledged a record. Ask after
+ * the read itself, whose majority has told this node of the newest logs (docs/internals/logs.md).
+ */
+export function mayMissPartitions({ log, node }: LogOnNode, consistency: Consistency): boolean {
+  return consistency === "linearizable" && node.lacksLogs && isFirstPartition(log);
+}
+
+/** Resolves when this node knows all partitions that exist at the call. */
+export async function learnPartitions({ log, node }: LogOnNode): Promise<void> {
+  await node.catalogue.list("linearizable").catch((thrown: unknown) => {
+    throw unconfirmedLog(log.name, LogError.from(thrown));
+  });
+}
+
+function isFirstPartition({ name }: LogOnNode["log"]): boolean {
+  return name !== DEFAULT_LOG.name && !namesOnePartition(name);
 }

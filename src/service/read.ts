@@ -27,7 +27,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./context.ts";
 import { lastOfKey, lastRecords } from "./last-of-key.ts";
-import { partitionsBeside } from "./partitions-beside.ts";
+import { learnPartitions, mayMissPartitions, partitionsBeside } from "./partitions-beside.ts";
 import type { ReaderShare } from "./reader-budget.ts";
 
 export const NO_FRAMES = new Uint8Array(0);
@@ -115,6 +115,7 @@ async function readOnce(
   const answer = await reader.read(from, maxBytes, consistency, options);
   share.holdRead(answer.run.byteLength);
   readers.endRead(share);
+  if (mayMissPartitions(context, consistency)) await learnPartitions(context);
 
   const { maxRecords } = request;
   const fastestAt =
@@ -198,6 +199,7 @@ export async function offsets(
   const { queues, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
+  if (mayMissPartitions(context, consistency)) await learnPartitions(context);
 
   let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
   const partitions = partitionsBeside(context);

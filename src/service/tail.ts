@@ -10,7 +10,7 @@ import { recordBytesIn } from "../wire/records/frame-records.ts";
 import type { ServiceContext } from "./context.ts";
 import type { KeySubscription } from "./key-dispatcher.ts";
 import { KeyHistoryTail, KeySelection } from "./keys.ts";
-import { partitionsBeside } from "./partitions-beside.ts";
+import { learnPartitions, mayMissPartitions, partitionsBeside } from "./partitions-beside.ts";
 import {
   endsOf,
   frameBytes,
@@ -103,6 +103,7 @@ export async function* tailMessages(
   const first = firstMessage(replica, request, ends);
   let position = first.message.nextOffset as Offset;
   using whole = WholeRead.of(replica.reader, request, highWatermark);
+  if (mayMissPartitions(context, consistency)) await learnPartitions(context);
   yield first;
 
   const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);

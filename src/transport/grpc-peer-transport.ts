@@ -171,6 +171,10 @@ export class GrpcPeerTransport implements PeerTransport {
     }
   }
 
+  newestLog(): number {
+    return this.#logs.newestLog;
+  }
+
   openLog(logId: LogId, handler: LogPeerHandler): LogChannel {
     const channel = this.#logs.open(logId, handler);
     return {

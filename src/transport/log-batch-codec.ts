@@ -45,6 +45,9 @@ export function packLogMessage(
   const { kind, body } = contentOf(message, encoder);
   const callId = message.kind === "meet" ? message.callId : 0;
   const packed = { logId: message.logId, kind, body, callId, bytes: body.length + ENVELOPE_BYTES };
+  if (message.kind === "raft" && message.newestLog !== undefined) {
+    return { ...packed, newestLog: message.newestLog };
+  }
   return message.kind === "pulse" ? { ...packed, wallMs: message.wallMs } : packed;
 }
 
@@ -117,7 +120,8 @@ export function unpackLogBatch({ messages }: WireLogBatch): ReceivedLogMessage[]
 }
 
 /** @throws when the body is not what its kind says */
-function unpack({ logId, kind, callId, body }: WireLogMessage): LogMessage | undefined {
+function unpack(wire: WireLogMessage): LogMessage | undefined {
+  const { logId, kind, callId, body, newestLog } = wire;
   if (kind === "CLOSED") return { logId, kind: "closed" };
   if (kind === "UNKNOWN_LOG") return { logId, kind: "unknown" };
   if (kind === "REST") return { logId, kind: "quiesce" };
@@ -130,7 +134,7 @@ function unpack({ logId, kind, callId, body }: WireLogMessage): LogMessage | und
   }
 
   const message = unpackRaft(kind, bytes);
-  return message && { logId, kind: "raft", message };
+  return message && { logId, kind: "raft", message, newestLog };
 }
 
 function unpackRaft(kind: Content["kind"], body: Buffer): PeerMessage | undefined {

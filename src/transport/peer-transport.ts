@@ -315,6 +315,11 @@ export interface PeerTransport extends LogTransport {
   contact(address: string, ours: Handshake, timeoutMs: number): Promise<Handshake>;
   /** Begins to carry the messages of a named log. It may be called only after `start`. */
   openLog(logId: LogId, handler: LogPeerHandler): LogChannel;
+  /**
+   * Returns the highest sequence number of a named log that this node has opened or heard of. After
+   * a read index of a named log, it covers each log that a majority had opened before the read.
+   */
+  newestLog?(): number;
   close(): Promise<void>;
 }
 

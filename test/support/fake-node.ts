@@ -70,6 +70,8 @@ export class FakeNode implements NodeApi, LogApi {
     list: async () => [],
   } as unknown as NodeApi["catalogue"];
   readonly logs = () => [this];
+  readonly knowsLog = () => false;
+  readonly lacksLogs = false;
   readonly waitForLeader = () => Promise.reject(noNamedLogs());
   readonly logsAwaiting = () => [];
   readonly problems = () => [];

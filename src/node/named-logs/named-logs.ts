@@ -153,13 +153,31 @@ export class NamedLogs {
 
   /** Returns the log with this name. A deleted log that had the same name is ignored. */
   named(name: string): LocalLog | ClosedLog | undefined {
+    const id = this.#idsByName.get(name);
+    return id === undefined ? undefined : this.find(id);
+  }
+
+  /** Whether a log with this name is in the catalogue, or open here. */
+  knows(name: string): boolean {
+    return this.#idsByName.has(name);
+  }
+
+  /** After a start, the catalogue lacks its newest logs for a while, but they are open here. */
+  knowsAllUpTo(sequence: number): boolean {
+    const { created } = this.#catalogue;
+    if (sequence <= created) return true;
+    const newer = this.withClosed().filter(({ id }) => sequenceOf(id) > created);
+    return created + newer.length >= sequence;
+  }
+
+  get #idsByName(): ReadonlyMap<string, LogId> {
     const catalogue = this.#catalogue;
     if (this.#byName?.catalogue !== catalogue) {
       const existing = this.withClosed().filter(({ id }) => !hasDeleted(catalogue, id));
-      this.#byName = { catalogue, ids: new Map(existing.map((log) => [log.name, log.id])) };
+      const all = [...catalogue.logs, ...existing];
+      this.#byName = { catalogue, ids: new Map(all.map((log) => [log.name, log.id])) };
     }
-    const id = this.#byName.ids.get(name);
-    return id === undefined ? undefined : this.find(id);
+    return this.#byName.ids;
   }
 
   /** @throws LogError LOG_NOT_FOUND | UNAVAILABLE | INVALID_ARGUMENT */

@@ -105,7 +105,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
       if (followed === undefined) return;
       followed.spans?.stored(message.matchIndex);
     } else if (!this.#asked.has(logId)) return;
-    this.#queue.add({ logId, kind: "raft", message: answer });
+    this.#queue.add({ logId, kind: "raft", message: answer, newestLog: this.#context.newestLog });
   }
 
   /** Forgets a log that has closed on this node. */

@@ -10,8 +10,15 @@ import type { ReplicationSpans } from "../replication-spans.ts";
 import type { Pulses } from "./pulses.ts";
 
 /** Requests come from the node that opened the stream, answers from the other one. */
-export type LogMessage = { readonly logId: LogId } & (
-  | { readonly kind: "raft"; readonly message: PeerMessage }
+export type LogMessage = {
+  readonly logId: LogId;
+} & /** An answer has the sender's {@link LogStreamContext.newestLog}. */
+(
+  | {
+      readonly kind: "raft";
+      readonly message: PeerMessage;
+      readonly newestLog?: number | undefined;
+    }
   /** A handshake, or the answer with the same `callId`. */
   | { readonly kind: "meet"; readonly callId: number; readonly handshake: Handshake }
   /** For this log alone, the AppendEntries stream has ended. */
@@ -86,6 +93,8 @@ export interface LogStreamContext {
   /** The logs that are open here. */
   readonly handlers: ReadonlyMap<LogId, LogPeerHandler>;
   readonly pulses: Pulses;
+  /** The highest sequence number of a log that was open here, or that an answer has reported. */
+  newestLog: number;
 }
 
 /** A log that got a message within this time needs no other sign of life. */

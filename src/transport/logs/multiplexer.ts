@@ -1,7 +1,7 @@
 import { assert } from "../../common/assert.ts";
 import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import type { LogId } from "../../common/log-id.ts";
+import { type LogId, sequenceOf } from "../../common/log-id.ts";
 import {
   isAnswer,
   type LogChannel,
@@ -28,7 +28,7 @@ export type LogCalls = Pick<LogTransport, "fetch" | "fetchPiece" | "installSnaps
 export type OpenStream<Item extends Packed> = (listener: OutgoingListener) => LogStream<Item>;
 
 interface MultiplexerDependencies<Item extends Packed>
-  extends Omit<LogStreamContext, "handlers" | "pulses"> {
+  extends Omit<LogStreamContext, "handlers" | "newestLog" | "pulses"> {
   /**
    * Returns a function that opens a stream to `peer`. While no stream can be opened, it returns
    * undefined, and messages are dropped.
@@ -59,12 +59,19 @@ export class LogMultiplexer<Item extends Packed> {
     const { clock, scheduler, limits, newSpans } = deps;
     this.#deps = deps;
     const pulses = new Pulses(clock, scheduler, (peer) => this.#streamTo(peer)?.pulse());
-    this.#context = { clock, scheduler, limits, newSpans, handlers: this.#handlers, pulses };
+    const handlers = this.#handlers;
+    this.#context = { clock, scheduler, limits, newSpans, handlers, pulses, newestLog: 0 };
+  }
+
+  /** See {@link LogStreamContext.newestLog}. */
+  get newestLog(): number {
+    return this.#context.newestLog;
   }
 
   open(logId: LogId, handler: LogPeerHandler): LogChannel {
     assert(!this.#handlers.has(logId), "a log has one channel at a time");
     if (!this.#closed) this.#handlers.set(logId, handler);
+    if (sequenceOf(logId) > this.newestLog) this.#context.newestLog = sequenceOf(logId);
 
     let isClosed = false;
     const isOpen = (): boolean => !this.#closed && !isClosed;

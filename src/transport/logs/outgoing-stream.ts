@@ -152,6 +152,7 @@ export class OutgoingStream<Item extends Packed> implements OutgoingListener {
     const { logId } = received;
     switch (received.kind) {
       case "raft":
+        this.#context.newestLog = Math.max(this.#context.newestLog, received.newestLog ?? 0);
         return this.#answered(logId, received.message);
       case "meet":
         return this.#handshakeAnswered(received);

@@ -31,6 +31,8 @@ export interface WireLogMessage {
   readonly callId: number;
   /** In a pulse, the sender's wall clock in milliseconds since 1970. */
   readonly wallMs?: number | undefined;
+  /** In a Raft answer, the highest sequence number of a named log that the sender has heard of. */
+  readonly newestLog?: number | undefined;
 }
 
 /**

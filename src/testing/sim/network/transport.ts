@@ -60,6 +60,10 @@ export class SimTransport implements PeerTransport {
     if (this.#endpoint?.alive === true) this.#network.send(this.#endpoint, to, copyOf(message));
   }
 
+  newestLog(): number {
+    return this.#endpoint?.logs.newestLog ?? 0;
+  }
+
   openLog(logId: LogId, handler: LogPeerHandler): LogChannel {
     const channel = this.#started.logs.open(logId, handler);
     return {

@@ -7,6 +7,12 @@ import { conditionPartition } from "../topics/key-partitions.ts";
 import type { PendingAppend } from "./append-buffer.ts";
 import type { RouterHost } from "./router-host.ts";
 
+/** An append for which later ones wait. */
+interface Blocker {
+  readonly serial: number;
+  readonly settled: Promise<void>;
+}
+
 /**
  * Brings an append with a condition on a key to the partition that has the key. Until that is
  * known, the append keeps its place in the partition of the key's hash.
@@ -17,7 +23,9 @@ export class KeyConditions {
   /** Resolves when the latest conditional append has its partition. They move in order. */
   #placed: Promise<void> = Promise.resolve();
   /** With `stopOnFailure`, the latest conditional append, for which all later ones wait. */
-  #undecided: { readonly serial: number; readonly settled: Promise<void> } | undefined;
+  #undecided: Blocker | undefined;
+  /** For each partition, the latest append that has left it for another one, until it is settled. */
+  readonly #left = new Map<number, Blocker>();
 
   constructor(context: ClientContext, host: RouterHost) {
     this.#context = context;
@@ -31,10 +39,8 @@ export class KeyConditions {
 
   queued(append: PendingAppend): void {
     const { followsKeys, stopsOnFailure, writers } = this.#host;
-    const undecided = this.#undecided;
-    if (undecided !== undefined && undecided.serial < append.serial) {
-      void writers.hold(append, undecided.settled);
-    }
+    this.#holdFor(this.#undecided, append);
+    this.#holdFor(this.#left.get(append.position), append);
     if (append.expect === undefined && !followsKeys) return;
     if (stopsOnFailure) this.#holdLaterOnesFor(append);
 
@@ -48,15 +54,28 @@ export class KeyConditions {
     void writers.hold(append, this.#placed);
   }
 
+  #holdFor(blocker: Blocker | undefined, append: PendingAppend): void {
+    if (blocker === undefined || blocker.serial >= append.serial) return;
+    void this.#host.writers.hold(append, blocker.settled);
+  }
+
   #holdLaterOnesFor(append: PendingAppend): void {
-    const { promise: settled, resolve } = Promise.withResolvers<void>();
-    const { onSettled, serial } = append;
-    this.#undecided = { serial, settled };
-    append.onSettled = () => {
-      onSettled?.();
+    const { serial } = append;
+    const settled = whenSettled(append, () => {
       if (this.#undecided?.serial === serial) this.#undecided = undefined;
-      resolve();
-    };
+    });
+    this.#undecided = { serial, settled };
+  }
+
+  /** Holds the later appends in the partition that an append leaves, as they may have its key. */
+  #keepPlace(append: PendingAppend): void {
+    const { position, serial } = append;
+    const settled = whenSettled(append, () => {
+      if (this.#left.get(position)?.serial === serial) this.#left.delete(position);
+    });
+    this.#left.set(position, { serial, settled });
+    const { buffer } = this.#host.writers.at(position);
+    for (const other of buffer.unsettled()) this.#holdFor({ serial, settled }, other);
   }
 
   /** Never rejects. */
@@ -103,10 +122,23 @@ export class KeyConditions {
 
     const { buffer, sender } = writers.at(append.position);
     buffer.removeQueued((one) => one === append);
+    this.#keepPlace(append);
     sender.schedule();
     append.position = binding.partition;
     const target = writers.at(append.position);
     const later = target.buffer.removeQueued(({ serial }) => serial > append.serial);
     for (const one of [append, ...later]) target.add(one);
   }
+}
+
+/** Calls `first` as soon as the append is settled, and then resolves. */
+function whenSettled(append: PendingAppend, first: () => void): Promise<void> {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const { onSettled } = append;
+  append.onSettled = () => {
+    onSettled?.();
+    first();
+    resolve();
+  };
+  return promise;
 }

@@ -65,10 +65,10 @@ export function topicsOverTime<Log extends NamedLog>(
   return topics;
 }
 
-/** Says what an extension does to a topic that is used by key. */
+/** Says what an extension does to the keys of a topic. */
 export function movedKeysText(topic: string): string {
   return (
     `most keys of ${topic} would get another partition, but their records stay where they are; ` +
-    "compaction then keeps such an old value, even if a Kafka client replaces or deletes its key"
+    "so a key's new records can overtake its old ones, and compaction can keep an old value"
   );
 }

@@ -259,11 +259,11 @@ export async function createNamedLog(
 /** Handles `AddPartitions`. */
 export async function addPartitions(
   context: ServiceContext,
-  { id, partitions, refuseMovedKeys, token }: AddPartitionsRequest,
+  { id, partitions, refuseMovedKeys, refuseReorderedKeys, token }: AddPartitionsRequest,
   signal: AbortSignal,
   caller: Caller,
 ): Promise<object> {
-  const extension = { partitions, refuseMovedKeys, token: token || undefined };
+  const extension = { partitions, refuseMovedKeys, refuseReorderedKeys, token: token || undefined };
   await extendLog(context, id, extension, signal, caller);
   return {};
 }
@@ -272,7 +272,7 @@ export async function addPartitions(
 export async function extendLog(
   context: ServiceContext,
   id: LogId,
-  extension: Extension & Pick<AddPartitionsRequest, "refuseMovedKeys">,
+  extension: Extension & Pick<AddPartitionsRequest, "refuseMovedKeys" | "refuseReorderedKeys">,
   signal: AbortSignal,
   caller: Caller,
 ): Promise<void> {
@@ -295,7 +295,7 @@ export async function extendLog(
   }
 
   const isKeyed = settings.cleanupPolicy !== "delete" || settings.keyIndex;
-  if (extension.refuseMovedKeys === true && isKeyed) {
+  if (extension.refuseReorderedKeys === true || (extension.refuseMovedKeys === true && isKeyed)) {
     await refuseIfKeysMove(node, log.name, extension.partitions);
   }
 
@@ -303,7 +303,7 @@ export async function extendLog(
   if (extension.onlyChecks !== true) await waitForLeaders(context, log, extension.token, signal);
 }
 
-/** Compaction and Kafka's clients see a key in one partition only, so an old value could stay. */
+/** The order of a key and its compaction hold only within one partition. */
 async function refuseIfKeysMove(node: NodeApi, topic: string, wanted: number): Promise<void> {
   const partitions = await knownPartitions(node, topic);
   // A repeated request finds its partitions there.

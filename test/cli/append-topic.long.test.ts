@@ -44,7 +44,7 @@ describe("balsa append on a topic", () => {
     await run("log create imported --partitions 2");
     const command = `append --log imported --producer file --sequence 0 --json -K : ${LINES}`;
     await run(command);
-    await run("log extend imported --partitions 3");
+    await run("log extend imported --partitions 3 --yes");
 
     expect(JSON.parse(await run(`${command} i:1 j:1`))).toMatchObject({ records: 2, skipped: 8 });
     await run("producer delete file --log imported");

@@ -80,7 +80,7 @@ describe("A service on a topic, in three instances", () => {
     await cluster.restart(killed);
 
     const extendedAt = rounds;
-    await client.logs.extend("rides", 8);
+    await client.logs.extend("rides", 8, { confirmMovedKeys: true });
     kafka = await kafkaProducer(cluster.brokers);
     await eventually("both producers to use eight partitions", async () => {
       const both = await untilShares(4, 4);

@@ -88,8 +88,8 @@ function logText(log: string, partitions: number): string {
 export const extend = defineCommand({
   details:
     "The new partitions are empty, and have the settings of the log. Most keys then go to other\n" +
-    "partitions than before. If the log has records, and is compacted or has a key index, the\n" +
-    "command asks on a terminal, and otherwise needs --yes. A partition cannot be removed again.",
+    "partitions than before. So if the log has records, the command asks on a terminal, and\n" +
+    "otherwise needs --yes. A partition cannot be removed again.",
   positionals: { name },
   flags: {
     partitions: { required: true, read: integer(2), describe: "How many it has afterwards" },
@@ -113,8 +113,6 @@ async function confirmExtension(client: Client, topic: string, wanted: number): 
   if (!process.stdin.isTTY || !process.stderr.isTTY) return false;
   const { highWatermark, logStartOffset, partitions } = await client.logs.describe(topic);
   if (highWatermark === logStartOffset || wanted <= (partitions?.length ?? 1)) return false;
-  const { cleanupPolicy, keyIndex } = await client.log(topic).admin.settings();
-  if (cleanupPolicy === "delete" && !keyIndex) return false;
 
   await confirm(
     `With ${wanted} partitions, ${movedKeysText(topic)}. Extend the log?`,

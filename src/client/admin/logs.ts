@@ -30,7 +30,7 @@ export interface CreateLogOptions extends CallOptions {
 }
 
 export interface ExtendLogOptions extends LogOptions, CallOptions {
-  /** Allows the extension of a log that has records, and is compacted or has a key index. */
+  /** Allows the extension of a log that has records, whose keys then lose their order. */
   readonly confirmMovedKeys?: boolean | undefined;
 }
 
@@ -144,7 +144,8 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       const partitions = checkedPartitions(wanted);
       const id = await logIdOf(cluster.forLog(checkTopicName(name), idIn(options)), options);
       const token = randomHex(cluster.random, TOKEN_BYTES);
-      const request = { id, partitions, token, refuseMovedKeys: options.confirmMovedKeys !== true };
+      const refuseReorderedKeys = options.confirmMovedKeys !== true;
+      const request = { id, partitions, token, refuseReorderedKeys };
       await callCluster(cluster, "change", "AddPartitions", request, options);
     },
     list: async (options) => withExactNames(await list(options)),

@@ -459,6 +459,11 @@ export interface AddPartitionsRequest {
    * a key index. Most keys belong to another partition after an extension.
    */
   readonly refuseMovedKeys?: boolean | undefined;
+  /**
+   * Like refuse_moved_keys, but for any topic with records. A key's new records can overtake its
+   * old ones after an extension.
+   */
+  readonly refuseReorderedKeys?: boolean | undefined;
 }
 
 export type AddPartitionsResponse = object;

@@ -66,7 +66,7 @@ describe("open()", () => {
 });
 
 describe("an extension", () => {
-  it.each([{ cleanupPolicy: "compact" }, { keyIndex: true }] as const)(
+  it.each([{ cleanupPolicy: "compact" }, {}] as const)(
     "needs a confirmation once a topic with %o has a record",
     async (settings) => {
       const client = await (await createTestCluster(1, { seed: 1 })).connect();
@@ -82,10 +82,4 @@ describe("an extension", () => {
       await client.logs.extend("prices", 3, { confirmMovedKeys: true });
     },
   );
-
-  it("needs none for a plain topic with records", async () => {
-    const { client } = await start();
-    await client.logs.extend("orders", 3);
-    expect((await client.logs.describe("orders")).partitions).toHaveLength(3);
-  });
 });

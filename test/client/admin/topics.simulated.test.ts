@@ -20,7 +20,7 @@ async function started(nodes = 1) {
 describe("the name of a topic", () => {
   it("has the sums of its partitions, also of those that are newer than the handle", async () => {
     const { client, fill, orders } = await started();
-    await client.logs.extend("orders", 4);
+    await client.logs.extend("orders", 4, { confirmMovedKeys: true });
     await fill("orders@3", 4);
 
     const partitions = [1, 2, 3, 4].map((highWatermark) => ({ highWatermark }));
@@ -62,7 +62,7 @@ describe("the name of a topic", () => {
 
     await expect(admin.seekGroup("g", "end", { source })).rejects.toThrow("no group");
     expect(await admin.seekGroup("g", "end", { source, create: true })).toBe(6);
-    await client.logs.extend("orders", 4);
+    await client.logs.extend("orders", 4, { confirmMovedKeys: true });
     await fill("orders@3", 4);
     const lags = [{ lag: 0 }, { lag: 0 }, { lag: 0 }, { lag: 4, notStarted: true }];
     expect(await groups()).toMatchObject([{ name: "g", nextOffset: 6, lag: 4, partitions: lags }]);

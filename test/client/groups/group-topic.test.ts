@@ -98,7 +98,7 @@ describe("The members of a group on a topic", () => {
     const members = upTo(2).map(() => work({ from: "end" }));
     await cluster.sleep(1000);
 
-    await client.logs.extend("rides", 4);
+    await client.logs.extend("rides", 4, { confirmMovedKeys: true });
     const appended = await fill("a", 2, 4);
     await cluster.until(() => members.every(({ partitions }) => partitions.length === 2));
     await cluster.until(() => seen.length >= 8);
@@ -139,7 +139,7 @@ describe("A group's start on a topic", () => {
     await cluster.until(() => first.partitions.length === 2);
     await first.close();
 
-    await client.logs.extend("rides", 3);
+    await client.logs.extend("rides", 3, { confirmMovedKeys: true });
     const appended = await fill("a", 2, 3);
     work({ from: "end" });
     await cluster.sleep(2000);
@@ -211,8 +211,8 @@ describe("A group's work on a topic", () => {
     await cluster.sleep(1000);
     await first.close();
 
-    await client.logs.extend("bills", 4);
-    await client.logs.extend("rides", 4);
+    await client.logs.extend("bills", 4, { confirmMovedKeys: true });
+    await client.logs.extend("rides", 4, { confirmMovedKeys: true });
     await fill("b", 1, 4);
     for (const _ of upTo(2)) bill();
     await cluster.sleep(3000);

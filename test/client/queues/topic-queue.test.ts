@@ -259,7 +259,7 @@ describe.each([{ bills: undefined }, { bills: 1 }, { bills: 2 }])(
       await joined();
       await fill(0, ["running"]);
 
-      await client.logs.extend("orders", 4);
+      await client.logs.extend("orders", 4, { confirmMovedKeys: true });
       for (const partition of [0, 1, 2, 3]) await fill(partition, numbered(3));
       await finished(13);
 
@@ -277,7 +277,7 @@ describe.each([{ bills: undefined }, { bills: 1 }, { bills: 2 }])(
       await admin.pauseQueue("send");
       await admin.changeQueue("send", { window: 50, rate: { jobs: 100, perMs: 1000 } });
 
-      await client.logs.extend("orders", 3);
+      await client.logs.extend("orders", 3, { confirmMovedKeys: true });
       await fill(2, numbered(2));
       expect(await described()).toMatchObject({
         lag: 2,

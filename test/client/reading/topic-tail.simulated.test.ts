@@ -71,7 +71,7 @@ describe("The tail of a topic", () => {
   it("misses no own append after the end, also where the handle knows no partition", async () => {
     const { client, cluster, rides } = await started(1, 3);
     await rides.offsets();
-    await client.logs.extend("rides", 3);
+    await client.logs.extend("rides", 3, { confirmMovedKeys: true });
     const producer = client.log("rides@2").producer();
     await cluster.caughtUp();
 
@@ -89,7 +89,7 @@ describe("The tail of a topic", () => {
     const running = take(rides.tail({ codec, from: "end" }), 2);
     const waiting = client.log("rides").tail({ codec, from: { last: 1 } });
     await append(0, "a");
-    await client.logs.extend("rides", 2);
+    await client.logs.extend("rides", 2, { confirmMovedKeys: true });
     await append(1, "b");
 
     expect(await running).toEqual(["a", "b"]);

@@ -34,12 +34,12 @@ describe("Topic", () => {
     await run(topic.resolved());
 
     cluster.simulation.kill(cluster.host("n1"));
-    await run(client.logs.extend("rides", 3));
+    await run(client.logs.extend("rides", 3, { confirmMovedKeys: true }));
     await threePolls();
     expect(namesOf(found)).toEqual(["rides", "rides@1", "rides@2"]);
 
     stop.abort();
-    await run(client.logs.extend("rides", 4));
+    await run(client.logs.extend("rides", 4, { confirmMovedKeys: true }));
     await threePolls();
     expect(topic.known).toHaveLength(3);
   });

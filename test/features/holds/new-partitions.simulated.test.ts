@@ -50,7 +50,7 @@ describe("a partition that is added while no member or worker runs", () => {
     const settings = { ...EXPIRES, retentionKeepUnprocessed: kind === "group" };
     const { client, cluster, fill, runOnce, settledStart, unread } = await started(settings);
     await runOnce(kind, log, options);
-    await client.logs.extend("orders", 2);
+    await client.logs.extend("orders", 2, { confirmMovedKeys: true });
     await fill("orders@1");
     await runOnce(kind, "orders@1", {}, "other");
 
@@ -71,7 +71,7 @@ describe("a partition that is added while no member or worker runs", () => {
       maxCompactionLagMs: null,
     });
     await runOnce("queue", "orders");
-    await client.logs.extend("orders", 2);
+    await client.logs.extend("orders", 2, { confirmMovedKeys: true });
     await fill("orders@1");
     await client.log("orders@1").admin.triggerSnapshot();
     await cluster.sleep(10_000);
@@ -82,7 +82,7 @@ describe("a partition that is added while no member or worker runs", () => {
     const { client, cluster, fill, runOnce, settledStart, unread } = await started(EXPIRES);
     await runOnce("queue", "orders");
     await runOnce("queue", "orders@0");
-    await client.logs.extend("orders", 2);
+    await client.logs.extend("orders", 2, { confirmMovedKeys: true });
     await fill("orders@1");
     expect(await settledStart("orders@1")).toBe(RECORDS);
 
@@ -104,14 +104,14 @@ describe("a partition that is added while no member or worker runs", () => {
     const { client, fill, runOnce, settledStart } = await started(settings);
     await runOnce("group", "orders");
     await client.log("orders@0").admin.seekGroup("send", { offset: 0 });
-    await client.logs.extend("orders", 2);
+    await client.logs.extend("orders", 2, { confirmMovedKeys: true });
     await fill("orders@1");
     await runOnce("group", "orders@1", {}, "other");
     expect(await settledStart("orders@1")).toBe(0);
 
     await runOnce("group", "orders");
     await runOnce("group", "orders@0");
-    await client.logs.extend("orders", 3);
+    await client.logs.extend("orders", 3, { confirmMovedKeys: true });
     await fill("orders@2");
     await runOnce("group", "orders@2", {}, "other");
     expect(await settledStart("orders@2")).toBe(0);
@@ -124,7 +124,7 @@ describe("a partition that is added while no member or worker runs", () => {
     const replicaOf = async (id: string) => (await cluster.leaderOf(id)).replica() as FullReplica;
     const client = await cluster.result(cluster.program().connect());
     await cluster.result(client.log("orders").admin.seekGroup("send", "start", { create: true }));
-    await cluster.result(client.logs.extend("orders", 2));
+    await cluster.result(client.logs.extend("orders", 2, { confirmMovedKeys: true }));
     const added = (await cluster.logs()).at(-1)?.id ?? "";
     await cluster.appendTo(added, "x");
 

@@ -316,8 +316,8 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     edits: [
       {
         file: "replica/appends/stamped-keys.ts",
-        find: "const stamped = this.#newer.get(name) ?? this.#older.get(name);",
-        replace: "const stamped = this.#newer.get(name) && this.#index.newest(key);",
+        find: "if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);",
+        replace: "if (stamped !== undefined) return this.#index.newest(key);",
       },
     ],
     simulation: { fixed: COMPACTED },

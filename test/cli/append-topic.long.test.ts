@@ -28,7 +28,7 @@ describe("balsa append on a topic", () => {
     const partitions = KEYS.map((key) => `${partitionForKey(key, 3)}`);
     for (const input of [LINES, `-Z ${LINES.replaceAll("1", "")}`]) {
       const output = await run(`append --log keyed --print-acks -K : ${input}`);
-      expect(output.match(/^\d(?=\t\d+\t\d+$)/gm)).toEqual(partitions);
+      expect(output.match(/(?<=^\d+\t\d+\t)\d$/gm)).toEqual(partitions);
       expect(output).toMatch(/acknowledged: 8 records, .*, in 3 partitions\n$/);
     }
 

@@ -110,7 +110,7 @@ const flags = {
   "print-acks": {
     type: "boolean",
     describe:
-      "Print offset and term of each record as it is acknowledged; in a topic, first its partition",
+      "Print offset and term of each record as it is acknowledged; in a topic, also its partition",
   },
   quiet: { alias: "q", type: "boolean", describe: "No progress, no summary" },
   ...logFlags,
@@ -436,8 +436,9 @@ class AppendRun {
     const hasPartitions = this.#hasPartitions();
     const lines = acks.map(({ partition, ...ack }) => {
       if (this.#asJson) return JSON.stringify(hasPartitions ? { partition, ...ack } : ack);
-      const line = `${ack.offset}\t${ack.term}${ack.duplicate ? "\tduplicate" : ""}`;
-      return hasPartitions ? `${partition}\t${line}` : line;
+      // The offset and the term keep their columns when a log gets partitions.
+      const line = `${ack.offset}\t${ack.term}${hasPartitions ? `\t${partition}` : ""}`;
+      return ack.duplicate ? `${line}\tduplicate` : line;
     });
     process.stdout.write(`${lines.join("\n")}\n`);
   }

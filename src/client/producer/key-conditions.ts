@@ -24,7 +24,7 @@ export class KeyConditions {
   #placed: Promise<void> = Promise.resolve();
   /** With `stopOnFailure`, the latest conditional append, for which all later ones wait. */
   #undecided: Blocker | undefined;
-  /** For each partition, the latest append that has left it for another one, until it is settled. */
+  /** For each partition, the latest unsettled append that has left it for another one. */
   readonly #left = new Map<number, Blocker>();
 
   constructor(context: ClientContext, host: RouterHost) {

@@ -9,6 +9,7 @@ import {
   type NamedLog,
   sequenceOf,
 } from "../../common/log-id.ts";
+import { partitionOf } from "../../common/partition-name.ts";
 import type { Cancel } from "../../common/platform.ts";
 import { within } from "../../common/scope.ts";
 import { byCreation } from "../../common/topics.ts";
@@ -159,7 +160,9 @@ export class NamedLogs {
 
   /** Whether a log with this name is in the catalogue, or open here. */
   knows(name: string): boolean {
-    return this.#idsByName.has(name);
+    const [id, first] = [name, partitionOf(name).topic].map((one) => this.#idsByName.get(one));
+    // After a start, the catalogue may still list partitions of an earlier topic of this name.
+    return id !== undefined && sequenceOf(id) >= sequenceOf(first ?? id);
   }
 
   /** After a start, the catalogue lacks its newest logs for a while, but they are open here. */

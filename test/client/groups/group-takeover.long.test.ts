@@ -40,8 +40,9 @@ async function start(loop: Loop, length: number, name = "orders") {
   const rig = await startFaultRig();
   const { cluster, simulation } = rig;
   const own = await cluster.result(rig.caller("n1").connect());
-  if (name !== "orders")
+  if (name !== "orders") {
     await cluster.result(own.logs.extend("orders", 2, { confirmMovedKeys: true }));
+  }
   const log = own.log(name);
   await cluster.result(log.offsets());
   const handled: number[] = [];

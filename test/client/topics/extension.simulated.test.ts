@@ -11,10 +11,16 @@ const CONFIRMED = { confirmMovedKeys: true };
 
 type Handler = (record: { readonly value: string | null }) => unknown;
 
+interface Options {
+  readonly from?: "start" | "end";
+  readonly onTrimmed?: "skip-to-start";
+  readonly source?: string;
+}
+
 const CONSUMERS = {
-  group: (log: Log, handler: Handler, options = {}, signal?: AbortSignal) =>
+  group: (log: Log, handler: Handler, options: Options, signal?: AbortSignal) =>
     log.group("g", { codec, ...options }).work(handler, { signal }),
-  queue: (log: Log, handler: Handler, { onTrimmed, ...options }: any = {}, signal?: AbortSignal) =>
+  queue: (log: Log, handler: Handler, { onTrimmed, ...options }: Options, signal?: AbortSignal) =>
     log.queue("q", { codec, ...options }).work(handler, { onTrimmed, signal, onNotice: () => {} }),
 };
 
@@ -66,34 +72,39 @@ describe.each(["group", "queue"] as const)("A %s", (kind) => {
     expect(bills).toMatchObject([{ partition: 0, value: "ride" }]);
   });
 
-  it.each(["start", "end"])("from the %s notices a trim in a new partition", async (from) => {
-    const { client, cluster, rides, trim } = await started(1);
-    const stop = new AbortController();
-    const first = consume(rides, () => {}, { from }, stop.signal);
-    await cluster.sleep(1000);
-    stop.abort();
-    await first;
-    await client.logs.extend("rides", 2);
-    await trim(1);
+  it.each(["start", "end"] as const)(
+    "from the %s notices a trim in a new partition",
+    async (from) => {
+      const { client, cluster, rides, trim } = await started(1);
+      const stop = new AbortController();
+      const first = consume(rides, () => {}, { from }, stop.signal);
+      await cluster.sleep(1000);
+      stop.abort();
+      await first;
+      await client.logs.extend("rides", 2);
+      await trim(1);
 
-    const seen: unknown[] = [];
-    const note: Handler = ({ value }) => void seen.push(value);
-    const next = consume(client.log("rides"), note, { from });
-    await expect(Promise.race([next, cluster.sleep(5000)])).rejects.toMatchObject({
-      code: "OFFSET_TRIMMED",
-    });
+      const seen: unknown[] = [];
+      const note: Handler = ({ value }) => void seen.push(value);
+      const next = consume(client.log("rides"), note, { from });
+      await expect(Promise.race([next, cluster.sleep(5000)])).rejects.toMatchObject({
+        code: "OFFSET_TRIMMED",
+      });
 
-    void consume(client.log("rides"), note, { from, onTrimmed: "skip-to-start" });
-    await cluster.until(() => seen.length > 0);
-    expect(seen).toEqual(["kept"]);
-  });
+      void consume(client.log("rides"), note, { from, onTrimmed: "skip-to-start" });
+      await cluster.until(() => seen.length > 0);
+      expect(seen).toEqual(["kept"]);
+    },
+  );
 
   it("that is new begins at the oldest records, also if a partition is slow", async () => {
     const { client, cluster, trim } = await started(3);
     for (const partition of [1, 2]) await trim(partition);
     const seen: unknown[] = [];
     const start = () =>
-      consume(client.log("rides"), ({ value }) => void seen.push(value)).catch((e) => seen.push(e));
+      consume(client.log("rides"), ({ value }) => void seen.push(value), {}).catch((error) =>
+        seen.push(error),
+      );
 
     using outage = breakPartition("rides", 2);
     void start();

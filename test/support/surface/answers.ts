@@ -97,6 +97,36 @@ const READING_PARTITIONS = [
   "queue retry remind --delayed --log clicks@1",
   "log delete clicks --yes",
 ];
+/** These commands name a whole topic. The keys a, b and c do not all have the same partition. */
+const WRITING_TOPIC = [
+  "log create rides --partitions 3 key.index=true",
+  "append --log rides -K : a:one b:two c:three",
+  "tail --log rides --group model -o start -n 3",
+  "queue work bill --log rides --max-attempts 1 --until-empty -- false",
+  "segments roll --log rides",
+  "snapshot trigger --log rides",
+  "wait --for healthy --timeout 4m",
+];
+const READING_TOPIC = [
+  "tail --log rides -o start -e",
+  "status --log rides",
+  "segments list --log rides",
+  "snapshot list --log rides",
+  "leader show --log rides",
+  "group list --log rides",
+  "group describe model --log rides",
+  "group seek model --log rides --to start --new-filter",
+  "queue list --log rides",
+  "queue describe bill --log rides",
+  "queue retry bill --parked --log rides",
+  "kv put --log rides a four",
+  "kv get --log rides a",
+  "kv ls --log rides",
+  "kv del --log rides a",
+  "log copy rides rides-with-readers --dry-run",
+  "log copy rides rides-test --without-readers",
+  "log extend rides --partitions 4 --yes",
+];
 const READING = [
   "tail -o start -e",
   "tail --group billing -o start -n 1",
@@ -188,6 +218,10 @@ const REQUESTS_NAMED = [
 ];
 const REQUESTS_QUEUES = ["GET /metrics", "GET /logs/jobs/records?key=a&from=newest&limit=1"];
 const REQUESTS_PARTITIONS = ["GET /metrics", "GET /logs/clicks@1/records?from=0&to=2"];
+const REQUESTS_TOPIC = [
+  "POST /logs/rides/records?key=a",
+  "GET /logs/rides/records?from=start&limit=1",
+];
 
 /** Adds the JSON, pages and metrics that the commands and three nodes of `root` produce. */
 export async function addAnswers(surface: Surface, root: string): Promise<void> {
@@ -225,6 +259,9 @@ export async function addAnswers(surface: Surface, root: string): Promise<void> 
   await run(READING_PARTITIONS);
   if (!existsSync(join(root, "src/cli/commands/trace-messages.ts"))) return;
   await addMessages(surface, { env, program: join(root, PROGRAM) });
+  await run(WRITING_TOPIC);
+  for (const address of addresses) await addPages(surface, address, REQUESTS_TOPIC);
+  await run(READING_TOPIC);
 }
 
 /** Adds the lines that `trace --messages` prints for an append and its answer. */

@@ -254,5 +254,5 @@ export const KAFKA_PRODUCER_IDLE_MS = 900_000;
 
 /** A log remembers the name of one request, such as an `Idempotency-Key`, for this long. */
 export const REQUEST_NAME_MS = 600_000;
-/** It refuses more names than this in that time, because each is in memory and in checkpoints. */
-export const MAX_REQUEST_NAMES = 60_000;
+/** It remembers only the newest of those names, because each is in memory and in checkpoints. */
+export const MAX_REQUEST_NAMES = 10_000;

@@ -35,7 +35,7 @@ interface RequestOpening {
 
 /**
  * @throws LogError PRODUCER_FENCED if the log has records of another request under the name, or
- *   BACKPRESSURE if it would have to forget a name before its time
+ *   BACKPRESSURE if a name that must stay has the next id
  */
 export async function openRequestName(
   context: FeatureContext,
@@ -80,9 +80,12 @@ export function requestEntries(
 
   // A repeat gets a new id, which fences the earlier attempt.
   const forgets = new Set(known && [known.id]);
+  // A full table refuses nobody. That would limit the rate of all requests for the sake of a late
+  // repeat, and the sender of a webhook may drop what is refused.
   for (const id of positions.requests) {
     const { usedMs } = positions.get(id) as NamedPosition;
-    if (!isExpired(usedMs) || forgets.size >= MAX_FORGOTTEN) break;
+    const isFull = positions.requests.size - forgets.size >= MAX_REQUEST_NAMES;
+    if (!isFull && (!isExpired(usedMs) || forgets.size >= MAX_FORGOTTEN)) break;
     forgets.add(id);
   }
 
@@ -90,8 +93,11 @@ export function requestEntries(
   const id = REQUEST_ID_BASE + (index % REQUEST_IDS);
   const epoch = Math.floor(index / REQUEST_IDS) + 1;
   const replaced = positions.get(id);
-  const isTaken = replaced !== undefined && !isExpired(replaced.usedMs);
-  if (isTaken || positions.requests.size - forgets.size >= MAX_REQUEST_NAMES) throw noRoom();
+  if (replaced !== undefined && !forgets.has(id) && !isExpired(replaced.usedMs)) {
+    throw new LogError("BACKPRESSURE", "the log cannot take a new Idempotency-Key just now", {
+      hint: "try again",
+    });
+  }
 
   // The name itself is left out, because nothing lists it.
   const named = { id, epoch, hash, holder, name: "", encrypted: false, next };
@@ -101,13 +107,6 @@ export function requestEntries(
     ...(replaced === undefined ? [] : [{ control: "forget", id } as const]),
     { control: "open", opened: { kind: "request", ...opened }, forgets: [...forgets] },
   ];
-}
-
-function noRoom(): LogError {
-  const limit = `${MAX_REQUEST_NAMES} in ${REQUEST_NAME_MS / 60_000} minutes`;
-  return new LogError("BACKPRESSURE", "the log has no room for another Idempotency-Key now", {
-    hint: `try again; a log takes ${limit}, so put more records into each request`,
-  });
 }
 
 function spreadOver(partitions: number): TopicProgress | undefined {

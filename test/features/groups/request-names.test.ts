@@ -5,8 +5,6 @@ import { ProducerFences } from "../../../src/replica/appends/producer-fences.ts"
 import { requestEntries } from "../../../src/features/groups/request-names.ts";
 import { PositionTable, namesFields, namesOfFields } from "../../../src/statemachine/positions.ts";
 
-const NO_ROOM = expect.objectContaining({ code: "BACKPRESSURE", outcome: "failed" });
-
 class Requests {
   table = new PositionTable();
   index = 1;
@@ -64,17 +62,13 @@ describe("The name of a request", () => {
     expect(requests.table.all().map(({ hash }) => hash)).toEqual(["c"]);
   });
 
-  it("is refused while the table is full, unless it is a repeat, and uses up no epochs", () => {
+  it("replaces only the oldest one in a full table, and uses up no epochs", () => {
     const requests = new Requests();
-    for (let at = 0; at < MAX_REQUEST_NAMES; at++) requests.post(String(at));
-    requests.nowMs += REQUEST_NAME_MS;
 
-    expect(() => requests.post("new")).toThrow(NO_ROOM);
-    expect(requests.post("0").next).toBe(1);
+    for (let at = 0; at <= MAX_REQUEST_NAMES; at++) requests.post(String(at));
+
     expect([requests.table.size, requests.table.lastEpoch]).toEqual([MAX_REQUEST_NAMES, 1]);
-
-    requests.nowMs += 1;
-    expect([requests.post("new").next, requests.post("0").next]).toEqual([0, 1]);
+    expect([requests.post("1").next, requests.post("0").next]).toEqual([1, 0]);
   });
 
   it("never takes the id of a name that has not expired", () => {
@@ -82,7 +76,8 @@ describe("The name of a request", () => {
     requests.post("a");
 
     requests.index = 1 + 2 ** 24;
-    expect(() => requests.post("b")).toThrow(NO_ROOM);
+    const refusal = expect.objectContaining({ code: "BACKPRESSURE", outcome: "failed" });
+    expect(() => requests.post("b")).toThrow(refusal);
 
     requests.index++;
     expect([requests.post("b").next, requests.post("a").next]).toEqual([0, 1]);

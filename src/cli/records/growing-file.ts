@@ -6,6 +6,8 @@ import { systemClock } from "../../common/system-platform.ts";
 const QUIET_MS = 1000;
 const POLL_MS = 20;
 const CHUNK_BYTES = 64 << 10;
+/** This many bytes at the end of a file show whether it was written anew. */
+const ENDING_BYTES = 256;
 
 interface Time {
   readonly pause: (ms: number) => Promise<void>;
@@ -26,11 +28,14 @@ export async function* laterBytes(
   const stats = fstatSync(fd);
   if (!stats.isFile()) return;
 
+  const ending = bytesBefore(fd, stats.size);
   // A file on another machine may have a time in the future.
   let quietMs = Math.max(0, wallMs() - stats.mtimeMs);
   for (;;) {
     const buffer = Buffer.allocUnsafe(CHUNK_BYTES);
     let added = buffer.subarray(0, readSync(fd, buffer));
+    // The bytes of a file that was written anew do not continue the line.
+    if (!bytesBefore(fd, stats.size).equals(ending)) return;
     if (added.length > 0) quietMs = 0;
     else if (quietMs >= QUIET_MS) return;
 
@@ -42,4 +47,9 @@ export async function* laterBytes(
     await pause(POLL_MS);
     quietMs += POLL_MS;
   }
+}
+
+function bytesBefore(fd: number, position: number): Buffer {
+  const buffer = Buffer.alloc(Math.min(position, ENDING_BYTES));
+  return buffer.subarray(0, readSync(fd, buffer, { position: position - buffer.length }));
 }

@@ -131,7 +131,7 @@ describe("A last line without an end", () => {
   });
 
   /** Reads a file, which gets one of `writes` during each pause of its reader. */
-  async function linesOfFile(text: string, writes: string[], ageMs = 0) {
+  async function linesOfFile(text: string, writes: string[], ageMs = 0, write = appendFileSync) {
     using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-growing-"));
     const path = join(folder.path, "app.log");
     writeFileSync(path, text);
@@ -141,7 +141,7 @@ describe("A last line without an end", () => {
     let pauses = 0;
     const pause = async () => {
       pauses++;
-      if (writes.length > 0) appendFileSync(path, writes.shift());
+      if (writes.length > 0) write(path, writes.shift());
     };
     const wallMs = () => statSync(path).mtimeMs + ageMs;
     const later = (end: number) => laterBytes(fd, end, { pause, wallMs });
@@ -162,6 +162,10 @@ describe("A last line without an end", () => {
   it("is stored if its file does not grow, and at once if the file is old", async () => {
     expect(await linesOfFile("a\nb", [])).toEqual({ lines: ["a", "b"], hasWaited: true });
     expect(await linesOfFile("a\nb", [], 60_000)).toEqual({ lines: ["a", "b"], hasWaited: false });
+  });
+
+  it("is not continued with other content that has replaced it", async () => {
+    expect((await linesOfFile("9", ["10"], 0, writeFileSync)).lines).toEqual(["9"]);
   });
 
   it("is the only reason to wait for a file", async () => {

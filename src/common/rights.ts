@@ -13,6 +13,9 @@ export type RightKind = (typeof RIGHTS)[number];
 /** This right allows the page `/metrics` and no call. It concerns no log, so it names none. */
 export const METRICS_RIGHT = "metrics";
 
+/** The client that has the right `metrics`, unless an access file gives it other rights. */
+export const MONITOR = "monitor";
+
 /**
  * A right, optionally limited to some logs. `read:orders` applies to one log, and `read:shop-*` to
  * all logs whose name begins with `shop-`. Without a log name, `admin` applies to the cluster and

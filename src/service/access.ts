@@ -5,7 +5,14 @@ import { DEFAULT_LOG_NAME, isLogId, isLogName, type LogId } from "../common/log-
 import { membersOf } from "../common/membership.ts";
 import type { Clock } from "../common/platform.ts";
 import type { AccessRules } from "../node/config/access-file.ts";
-import { ALL_RIGHTS, grants, METRICS_RIGHT, needText, type Right } from "../common/rights.ts";
+import {
+  ALL_RIGHTS,
+  grants,
+  METRICS_RIGHT,
+  MONITOR,
+  needText,
+  type Right,
+} from "../common/rights.ts";
 import type { NodeApi } from "../node/node-api.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc/grpc-port.ts";
 import type { Connection } from "../wire/ports/connections.ts";
@@ -37,9 +44,6 @@ const LOGGED_ONCE: ReadonlySet<string> = new Set(["ReadFile", "ReceiveLog", "Wri
 
 /** The only client that has rights at a node without an access file. */
 const OWNER = "admin";
-
-/** The client that has the right `metrics`, unless an access file gives it other rights. */
-const MONITOR = "monitor";
 
 /** Any node may make these calls, because this node's log may not name a new member yet. */
 const CALLS_OF_ANY_NODE: ReadonlySet<string> = new Set(["Status", "Members"]);

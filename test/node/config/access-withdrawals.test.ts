@@ -28,6 +28,11 @@ describe("An access file with a mistake", () => {
     ["a misspelled new right", "[append]", "[append, reed]"],
     ["a new right", "[append]", "[append, admin]"],
     ["a wider right", "read:shop-*", "read:*"],
+    ["a space in a new right", "[read:orders,", "[read: bills, read:orders,"],
+    ["a space in a new item", "    - read:shop", "    - admin: bills\n    - read:shop"],
+    ["a space before a colon, which YAML allows", "  admin:", "  admin :"],
+    ["an unknown key before a token's hash", "    sha256:", "    owner: ops\n    sha256:"],
+    ["an unknown key before a token's rights", "    rights:", "    expiry: never\n    rights:"],
     ["a new client", "  twin:", "  eve: [admin]\n  twin:"],
     ["a later expiry", "2030", "2031"],
     ["a malformed expiry", "2030-01-31", "2020-1"],
@@ -40,6 +45,7 @@ describe("An access file with a mistake", () => {
     ["is deleted", CI, ""],
     ["is commented out", CI, CI.replaceAll(/^ /gm, "#")],
     ["has lost its name", "  ci:\n", ""],
+    ["has another name", "  ci:\n", "  cd:\n"],
     ["has another hash", "aaaa", "cccc"],
   ])("withdraws a token that %s", (_, from, to) => {
     expect(after(from, to)).toEqual({ ...VALID, tokens: VALID.tokens.slice(1) });
@@ -57,7 +63,16 @@ describe("An access file with a mistake", () => {
     expect(after("2030", "2020").tokens[0].expiresMs).toBe(Date.parse("2020-01-31"));
   });
 
+  it("withdraws the right that the client monitor has without an entry", () => {
+    expect(after("  twin:", "  monitor: []\n  twin:").clients.get("monitor")).toEqual([]);
+
+    const listed = parseAccess("access.yaml", "clients: { monitor: [metrics, inspect] }");
+    expect(withWithdrawals(listed, "clients: {").clients.get("monitor")).toEqual(["metrics"]);
+  });
+
   it("revokes a certificate", () => {
+    expect(after("8C36", "leaf: 2B, 3C").revoked).toEqual(new Set(["8C36", "leaf:2B", "3C"]));
+
     const { revoked } = after("tokens:", 'revoked: ["1f:0a", leaf:2B] # 3C\ntokens:');
     expect(revoked).toEqual(new Set(["8C36", "1F0A", "leaf:2B"]));
   });

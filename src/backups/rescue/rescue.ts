@@ -5,7 +5,6 @@ import { randomHex } from "../../common/platform.ts";
 import { byCreation } from "../../common/topics.ts";
 import {
   applyCatalogue,
-  findLog,
   type CatalogueControl,
   hasDeleted,
   isDisplaced,
@@ -18,6 +17,7 @@ import {
   type FileSystem,
   NO_LOCK,
 } from "../../storage/disk/file-system.ts";
+import { additionOf } from "../added-partitions.ts";
 import { IDENTITY_FORMAT } from "../../storage/disk/identity.ts";
 import { namedLogPath, STATE_MARK_FILE } from "../../storage/disk/layout.ts";
 import { LOG_LIST_FORMAT, readyList } from "../../storage/disk/log-list.ts";
@@ -296,9 +296,9 @@ export class Rescue {
 
     return [
       ...lost.map(({ id }) => ({ control: "deleteLog", id }) as const),
-      ...descriptors.sort(byCreation).map((log) => {
-        const { addedAtEpoch } = findLog(main.state.catalogue.logs, log.id) ?? {};
-        return { control: "createLog", log: { ...log, addedAtEpoch } } as const;
+      ...descriptors.sort(byCreation).map((descriptor) => {
+        const addition = additionOf(descriptor, main.state, main.state.clusterVersion);
+        return { control: "createLog", log: { ...descriptor, ...addition } } as const;
       }),
     ];
   }

@@ -11,6 +11,7 @@ import { deletes, type LogSettings } from "../../statemachine/settings.ts";
 import type { StampInput, Voter } from "../../storage/types.ts";
 import { ageText } from "../../common/text/quantity.ts";
 import { roundRobinLeader } from "../../node/named-logs/initial-identity.ts";
+import { additionOf } from "../added-partitions.ts";
 import {
   controlEntry,
   type LogExtent,
@@ -46,8 +47,9 @@ export function descriptorsOf(
     const firstChain = contents.firstChain ?? crc32(id);
     const listed = main.state.catalogue.logs.find((log) => log.id === id);
     const own = { id, name, ...cipherOf({ cipherId }), settings, clusterVersion, firstChain };
+    const addition = additionOf(own, main.state, clusterVersion);
     // The restored log may end before the entries of its origin, and must be able to lead anyway.
-    const founded = { ...(listed ?? own), origin: undefined };
+    const founded = { ...(listed ?? own), ...addition, origin: undefined };
 
     // An empty partition takes the topic's current settings, because they may have changed since
     // the partition was created.

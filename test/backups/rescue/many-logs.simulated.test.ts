@@ -343,19 +343,26 @@ describe("a rescue of a topic with partitions", () => {
     expect((await cluster.settingsOf(logs[0])).current()?.retentionMs).toBe(7_200_000);
   });
 
-  it("remembers which Kafka groups are older than an added partition", async () => {
-    const cluster = await new SmallCluster(31).startFounders();
-    const [{ id }] = await cluster.topic("t", [1]);
-    await cluster.simulation.runFor(1000);
-    const groups = async () => (await cluster.leadingLog()).replica().positions.kafkaGroups;
-    await cluster.result((await groups()).commit("g", new Map([[id, 0]])));
-    const { catalogue } = await cluster.leader();
-    await cluster.result(catalogue.extend(id, catalogue.defaultSettings(), { partitions: 2 }));
-    await cluster.simulation.runFor(2000);
+  it.each(["lists", "lacks"])(
+    "knows the Kafka groups before a partition that it %s",
+    async (how) => {
+      const cluster = await new SmallCluster(31).startFounders();
+      const [{ id }] = await cluster.topic("t", [1]);
+      await cluster.simulation.runFor(1000);
+      const groups = async () => (await cluster.leadingLog()).replica().positions.kafkaGroups;
+      await cluster.result((await groups()).commit("g", new Map([[id, 0]])));
+      await cluster.simulation.runFor(1000);
+      const early = gathered(cluster.simulation.hosts);
+      const { catalogue } = await cluster.leader();
+      await cluster.result(catalogue.extend(id, catalogue.defaultSettings(), { partitions: 2 }));
+      await cluster.simulation.runFor(2000);
 
-    await rescued(cluster, stopped(cluster));
-    expect((await groups()).addedPartitions("g").size).toBe(1);
-  });
+      const disk = stopped(cluster);
+      if (how === "lacks") setBack(disk, early, DEFAULT_LOGS);
+      await rescued(cluster, disk);
+      expect((await groups()).addedPartitions("g").size).toBe(1);
+    },
+  );
 
   it("renames all partitions of an older topic, and leaves no gap in an adopted one", async () => {
     const cluster = await new SmallCluster(32).startFounders();

@@ -1,5 +1,6 @@
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
+import { CLUSTER_VERSION } from "../../../src/common/cluster-version.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { NamedLog } from "../../../src/common/log-id.ts";
 import { seededRandom } from "../../../src/common/platform.ts";
@@ -1069,6 +1070,23 @@ describe("a backup of a topic with partitions", () => {
     const { cluster } = await restored(disk, await backUpAll(old, disk), options);
     expect(await cluster.contents()).toEqual({ t: 1, "t@1": 3 });
     expect((await cluster.settingsOf(logs[0])).current()?.retentionMs).toBe(9 * HOUR);
+  });
+
+  it("knows the Kafka groups before a partition that was added after its time", async () => {
+    const { old, disk } = await start(36);
+    const [{ id }] = await old.topic("t", [1]);
+    const groups = async (cluster: SmallCluster) =>
+      (await cluster.leadingLog()).replica().positions.kafkaGroups;
+    await old.result((await groups(old)).commit("g", new Map([[id, 1]])));
+    const to = { timestamp: lastTimestamp(old) };
+    await old.simulation.runFor(1000);
+    const { catalogue } = await old.leader();
+    await old.result(catalogue.extend(id, catalogue.defaultSettings(), { partitions: 2 }));
+
+    const backup = { ...(await backUpAll(old, disk)), clusterVersion: CLUSTER_VERSION };
+    const { cluster } = await restored(disk, backup, { to });
+    expect(await cluster.contents()).toEqual({ t: 1, "t@1": 0 });
+    expect((await groups(cluster)).addedPartitions("g").size).toBe(1);
   });
 
   it.each([undefined, "t"])(

@@ -63,7 +63,9 @@ export function checkKafkaGroup({ programs, trace }: RunRecord, found: Findings)
 function isLatest(read: GroupPosition, commits: readonly GroupCommit[]): boolean {
   const before = commits.filter(({ acknowledgedMs = Infinity }) => acknowledgedMs < read.invokedMs);
   if (read.position === undefined) return before.length === 0;
-  if (read.position === 0 && read.inAddedPartition === true && before.length === 0) return true;
+  const isStart = read.mayBeginAtZero === true && read.position === 0 && read.metadata === "";
+  if (isStart && before.length === 0) return true;
+
   const replacedUntilMs = Math.max(...before.map(({ invokedMs }) => invokedMs));
   return commits.some(
     ({ metadata, position, invokedMs, acknowledgedMs = Infinity }) =>

@@ -29,7 +29,6 @@ import type { SimHost } from "../cluster/host.ts";
 import { pick } from "../faults/nemesis.ts";
 import type { GroupCommit, GroupTurn } from "../observations/kafka-record.ts";
 import { BACKOFF_MS, type KafkaClient } from "./client.ts";
-import { FIRST_PARTITIONS } from "./ports.ts";
 import { partitionOf } from "./topic.ts";
 
 /** `session.timeout.ms` and `max.poll.interval.ms`. They are short, so that runs reach them. */
@@ -162,7 +161,7 @@ export class GroupClient {
       topic.record.positions.push({
         client: name,
         position,
-        inAddedPartition: topic.partition >= FIRST_PARTITIONS,
+        mayBeginAtZero: topic.mayBeNewerThanGroup,
         metadata: found.metadata ?? "",
         invokedMs,
         settledMs: operations.nowMs,
@@ -183,6 +182,7 @@ export class GroupClient {
     const metadata = this.#client.random.next() < 0.5 ? "" : `${turn.client} at ${invokedMs}`;
     const commit: GroupCommit = { turn, position, metadata, invokedMs, acknowledgedMs: undefined };
     record.commits.push(commit);
+    topic.ports.firstCommitMs.getOrInsert(topic.group, invokedMs);
 
     const heard = this.#heard;
     const asked = this.#coordinator;

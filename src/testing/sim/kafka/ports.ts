@@ -15,6 +15,8 @@ export const FIRST_PARTITIONS = 2;
  * simulation without them loads none of their code.
  */
 export class KafkaPorts {
+  /** When each group of the simulated consumers first sent a commit, for any partition. */
+  readonly firstCommitMs = new Map<string, number>();
   readonly #topics: TopicDefaults;
   readonly #random: Random;
   readonly #ports = new WeakMap<NodeService, SimKafkaPort>();

@@ -3,7 +3,7 @@ import { partitionOf as splitLogName } from "../../../common/partition-name.ts";
 import type { Operations } from "../clients/operations.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { emptyKafkaRecord, type KafkaRecord } from "../observations/kafka-record.ts";
-import type { KafkaPorts } from "./ports.ts";
+import { FIRST_PARTITIONS, type KafkaPorts } from "./ports.ts";
 
 /** One log as its Kafka clients see it, with the record of what they saw. */
 export class KafkaTopic {
@@ -16,6 +16,8 @@ export class KafkaTopic {
   readonly record: KafkaRecord = emptyKafkaRecord();
   /** The member id and generation of the member that most recently got an assignment. */
   lastClaim: Required<MemberIdentity> | undefined;
+  /** A time at which the log had been created. */
+  readonly #knownMs: number;
 
   constructor(operations: Operations, ports: KafkaPorts) {
     const { partition, topic } = splitLogName(operations.log.name);
@@ -24,7 +26,14 @@ export class KafkaTopic {
     this.group = `readers-of-${this.name}`;
     this.operations = operations;
     this.ports = ports;
+    this.#knownMs = operations.nowMs;
     operations.programs.kafka = this.record;
+  }
+
+  /** Whether the group may have committed in the topic before this partition was added to it. */
+  get mayBeNewerThanGroup(): boolean {
+    const firstCommitMs = this.ports.firstCommitMs.get(this.group) ?? Infinity;
+    return this.partition >= FIRST_PARTITIONS && firstCommitMs <= this.#knownMs;
   }
 
   /** Returns the topics of a request that concerns this log. */

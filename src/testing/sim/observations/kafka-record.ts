@@ -49,8 +49,8 @@ export interface GroupPosition {
   readonly client: string;
   /** Undefined if the coordinator knew no commit. */
   readonly position: number | undefined;
-  /** True if the partition was added to its topic, so that 0 may stand for no commit. */
-  readonly inAddedPartition?: boolean;
+  /** True if the partition may be newer than the group, so that 0 may stand for no commit. */
+  readonly mayBeginAtZero?: boolean;
   readonly metadata?: string;
   readonly invokedMs: number;
   readonly settledMs: number;

@@ -55,6 +55,8 @@ function continuedAt(position: number | undefined, handled = [0, 1, 2]) {
   });
 }
 
+const AT_START = { client: "km1", position: 0, metadata: "", invokedMs: 300, settledMs: 310 };
+
 /** One run for each way in which a program can be misled. */
 export const PLANTED_PROGRAMS = [
   {
@@ -159,6 +161,22 @@ export const PLANTED_PROGRAMS = [
     title: "a Kafka group continues at a position that was never committed",
     plant: continuedAt(3),
     message: "km1 received 3, which is not the latest commit",
+  },
+  {
+    check: "finished-work",
+    title: "a Kafka group that is newer than its partition is sent to offset 0",
+    plant: byKafka({ positions: [AT_START] }),
+    message: "km1 received 0, which is not the latest commit",
+  },
+  {
+    check: "finished-work",
+    title: "a Kafka group is sent back to the start of an added partition",
+    plant: byKafka({
+      handled: [0],
+      commits: [FIRST_COMMIT],
+      positions: [{ ...AT_START, mayBeginAtZero: true }],
+    }),
+    message: "km1 received 0, which is not the latest commit",
   },
   {
     check: "finished-work",

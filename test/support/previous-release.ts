@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -91,10 +91,19 @@ function build(commit: string, directory: string): void {
     cwd: directory,
     stdio: "inherit",
   });
+  for (const name of readdirSync(join(directory, "scripts"))) {
+    if (name.endsWith(".mjs")) adapt(join(directory, "scripts", name));
+  }
   for (const script of BUILD_STEPS.filter((path) => existsSync(join(directory, path)))) {
-    // No test reads the source maps, which take much of the bundler's time.
-    const path = join(directory, script);
-    writeFileSync(path, readFileSync(path, "utf8").replace("sourcemap: true", "sourcemap: false"));
     execFileSync(process.execPath, [script], { cwd: directory, stdio: "inherit" });
   }
+}
+
+function adapt(script: string): void {
+  const text = readFileSync(script, "utf8")
+    // No test reads the source maps, which take much of the bundler's time.
+    .replace("sourcemap: true", "sourcemap: false")
+    // Node runs no TypeScript below `node_modules`.
+    .replaceAll(/from "\.\.\/src\/(.+)\.ts"/g, 'from "../build/$1.js"');
+  writeFileSync(script, text);
 }

@@ -28,11 +28,13 @@ import { BILLED, GROUP_POSITION, RECORDS } from "../support/samples/fill-logs.ts
 import {
   clustersOf,
   has,
+  hasWholeTopics,
   LAST_RELEASE,
   type Release,
   RELEASES,
 } from "../support/samples/releases.ts";
 import { endsInJournals, type ExpectedCluster, Sample } from "../support/samples/sample.ts";
+import { type ExpectedTopics, lagsOf, TOPICS, topicsGoOn } from "../support/samples/topics.ts";
 import { byTier } from "../support/seed.ts";
 import { eventually, LONG_RETRY } from "../support/until.ts";
 
@@ -109,6 +111,29 @@ describe("the backup of a release", () => {
   });
 });
 
+describe.each(RELEASES.filter(hasWholeTopics))("the topics of release $commit", (release) => {
+  it.each(["topics", "restored"])("open whole and go on: %s", async (folder) => {
+    const sample = new Sample(release.commit, TOPICS.name);
+    const { contents, lags } = sample.json<ExpectedTopics>(TOPICS.name, "expected.json");
+    if (folder === "restored") {
+      const backups = sample.path(TOPICS.name, "backups");
+      await runBalsa("restore", backups, "--data-dir", sample.path(folder), "--nodes", "n1");
+    }
+
+    await using nodes = await sample.nodes(TOPICS, folder);
+    await start(nodes);
+    await using client = await connectTo(nodes);
+    // A log here has several states of a queue, so the new ids do not follow the old ones.
+    const restored = afterRestore(contents, () => expect.any(Number) as number);
+    await opensWhole(nodes, release, folder === "restored" ? restored : contents);
+    expect(await lagsOf(client)).toEqual(lags);
+    await topicsGoOn(client, nodes);
+
+    await stopHealthy(nodes);
+    await verifyData(nodes);
+  });
+});
+
 /** Restores logs of the backup once more, into the running cluster and under new names. */
 async function restoresSingleLogs(nodes: ProcessCluster, backups: string, expected: Contents) {
   await using client = await connectTo(nodes);
@@ -126,10 +151,10 @@ async function restoresSingleLogs(nodes: ProcessCluster, backups: string, expect
 }
 
 /** A restore cuts off the old workers: each queue gets a new id, and its running jobs wait. */
-function afterRestore(contents: Contents): Contents {
+function afterRestore(contents: Contents, newId = (id: number) => id + 1): Contents {
   const renewed = ({ id, jobs, ...queue }: StoredQueue) => ({
     ...queue,
-    id: id + 1,
+    id: newId(id),
     jobs: jobs.map((job) => (job.state === "running" ? { ...job, state: "waiting" } : job)),
   });
   const logs = Object.entries(contents).map(([name, log]) => {

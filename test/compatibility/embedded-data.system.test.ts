@@ -5,10 +5,10 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { ProcessCluster } from "../../src/testing/chaos/process-cluster.ts";
 import * as present from "../../src/embedding/create-node.ts";
 import { balsa } from "../cli/run-balsa.ts";
-import { flagsToReach } from "../support/cluster-commands.ts";
+import { flagsToReach, runBalsa } from "../support/cluster-commands.ts";
 import { verifyData } from "../support/cluster-state.ts";
 import { PreviousRelease } from "../support/previous-release.ts";
-import { has, RELEASES } from "../support/samples/releases.ts";
+import { has, hasWholeTopics, RELEASES } from "../support/samples/releases.ts";
 import { Sample } from "../support/samples/sample.ts";
 import {
   padded,
@@ -45,6 +45,26 @@ describe.each(WITH_STATE)("a snapshot of several pieces of release $commit", ({ 
       if (machineOf === streaming) await node.snapshot();
     }
     await verifyData(nodes);
+  });
+});
+
+describe.each(RELEASES.filter(hasWholeTopics))("a program's backup of $commit", ({ commit }) => {
+  it("has the time of its last record, and is restored with the state machine's mark", async () => {
+    const sample = new Sample(commit, "marked");
+    const backups = sample.path("marked", "backups");
+    const listed = await runBalsa("backup", "list", backups, "--json");
+    expect(listed).toMatch(/"lastRecordAt": ?\d{13}/);
+
+    const directory = sample.path("restored");
+    await runBalsa("restore", backups, "--data-dir", directory, "--nodes", "n1");
+    await using nodes = await ProcessCluster.create({ directory, size: 1 });
+    const { configPath, dataDirectory } = nodes.node("n1");
+    expect(existsSync(join(dataDirectory, "has-state-machine"))).toBe(true);
+
+    const state = new Words();
+    await using node = await present.createNode({ config: configPath, stateMachine: state });
+    await node.readable(CALL);
+    expect(state.words).toEqual(sample.json<string[]>("marked", "expected.json"));
   });
 });
 

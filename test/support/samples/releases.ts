@@ -53,6 +53,11 @@ export function has(release: Release, feature: keyof typeof FIRST_WITH): boolean
   return placeOf(release.commit) >= placeOf(FIRST_WITH[feature]);
 }
 
+/** Returns whether the sample has the parts `topics` and `marked`. */
+export function hasWholeTopics({ clusterVersion }: Release): boolean {
+  return clusterVersion >= 15;
+}
+
 /** A cluster in a sample. Its nodes were killed. */
 export interface SampleCluster {
   /** The cluster's folder in the sample. */
@@ -62,6 +67,7 @@ export interface SampleCluster {
   readonly kind: "compacted" | "remote" | "trimmed";
   /** Encrypted records do not compress, so a cluster has only one of the two. */
   readonly stored: "plain" | "compressed" | "encrypted";
+  readonly http?: true;
 }
 
 /** Returns the clusters in the sample of a release. The first one has three nodes. */

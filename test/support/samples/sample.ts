@@ -1,7 +1,7 @@
 // A sample is data that a release has written, as a tar file that is compressed with Brotli.
 // `npm run tool -- sample` makes one.
 //
-//   NAME/                  a cluster of `clustersOf`, or a program's folder
+//   NAME/                  a cluster of `clustersOf`, `TOPICS`, or a program's folder
 //     n1/ n2/ n3/          the data directories
 //     store/ backups/      the remote storage and the backup folder
 //     expected.json        what the release itself has read there
@@ -44,7 +44,7 @@ export function configOf(release: Release, cluster: SampleCluster, folder: strin
     compressed: { ...remote, "log.compression.type": codec },
     encrypted: { ...remote, "encryption.key.file": join(folder, "keys") },
   };
-  return { kafka: has(release, "queues"), settings: settings[cluster.stored] };
+  return { http: cluster.http, kafka: has(release, "queues"), settings: settings[cluster.stored] };
 }
 
 /** Returns whether the last entries of the `journaledLogs` of n1 are only in a journal. */

@@ -18,6 +18,7 @@ import { contentsOf, logOf, membersOf } from "./contents.ts";
 import { fillLogs } from "./fill-logs.ts";
 import { has, journaledLogs, type Release, type SampleCluster } from "./releases.ts";
 import { configOf, endsInJournals, type ExpectedCluster } from "./sample.ts";
+import { type ExpectedTopics, fillTopics, lagsOf, TOPICS } from "./topics.ts";
 
 /** Nodes contact their stored addresses. No test listens at this one, so none is disturbed. */
 const HOST = "127.0.0.77";
@@ -118,6 +119,24 @@ export async function writeCluster(writing: Writing, cluster: SampleCluster): Pr
   keepExpected(writing, cluster.name, expected);
 }
 
+export async function writeTopics(writing: Writing): Promise<void> {
+  const { release, work } = writing;
+  const build = new PreviousRelease(release.commit);
+  const old = await build.library();
+  await using nodes = await nodesIn(work, TOPICS.name, 1, configOf(release, TOPICS, work));
+  mkdirSync(join(nodes.directory, "store"));
+  await nodes.startAll(build.program);
+  await using client = await old.connect({ endpoints: nodes.endpoints, retry: LONG_RETRY });
+
+  await fillTopics(client, nodes);
+  await run(nodes, build.program, "backup", "create", join(nodes.directory, "backups"));
+  const contents = await contentsOf(client, old, release);
+  const expected: ExpectedTopics = { contents, lags: await lagsOf(client) };
+  await nodes.kill("n1");
+  keep(writing, TOPICS.name);
+  keepExpected(writing, TOPICS.name, expected);
+}
+
 /** n3 joins and votes, n4 is added and removed, and n1 is the preferred leader. */
 async function changeMembers({ admin }: Client, peerAddress: string): Promise<void> {
   await admin.preferLeaders(["n1"]);
@@ -130,7 +149,7 @@ async function changeMembers({ admin }: Client, peerAddress: string): Promise<vo
 }
 
 /** Runs a command of the release's program against the nodes. */
-async function run({ endpoints }: ProcessCluster, program: string, ...words: string[]) {
+export async function run({ endpoints }: ProcessCluster, program: string, ...words: string[]) {
   const flags = ["--endpoints", endpoints.join(), "--timeout", "4m"];
   const { code, stderr } = await balsa([...words, ...flags], { program });
   if (code !== 0) throw new Error(`balsa ${words.join(" ")} has failed: ${stderr}`);

@@ -6,7 +6,7 @@ import { PreviousRelease } from "../previous-release.ts";
 import { eventually, LONG_RETRY } from "../until.ts";
 import { contentsOf } from "./contents.ts";
 import { padded, type StoredCount, storedCounter, Words } from "./state-machines.ts";
-import { keep, keepExpected, nodesIn, type Writing } from "./write-cluster.ts";
+import { keep, keepExpected, nodesIn, run, type Writing } from "./write-cluster.ts";
 
 const CALL = { timeoutMs: LONG_RETRY.maxElapsedMs };
 
@@ -29,6 +29,23 @@ export async function writeEmbeddedState(writing: Writing): Promise<void> {
 
   keep(writing, "embedded");
   keepExpected(writing, "embedded", state.words);
+}
+
+/** Writes a backup that has no saved state, so that only its mark shows the state machine. */
+export async function writeMarkedBackup(writing: Writing): Promise<void> {
+  const build = new PreviousRelease(writing.release.commit);
+  const { createNode } = await build.embedding();
+  await using nodes = await nodesIn(writing.work, "marked", 1, {});
+  const state = new Words();
+  const node = await createNode({ config: nodes.node("n1").configPath, stateMachine: state });
+
+  for (const value of ["first", "second"]) await node.append({ value }, CALL);
+  await run(nodes, build.program, "backup", "create", join(nodes.directory, "backups"));
+  await node.close();
+
+  nodes.wipe("n1");
+  keep(writing, "marked");
+  keepExpected(writing, "marked", state.words);
 }
 
 /** Writes three nodes with states on disk. That of n1 differs, which has been noticed. */

@@ -6,10 +6,15 @@ import { homedir, hostname } from "node:os";
 import { basename, join } from "node:path";
 import { brotliCompressSync, constants } from "node:zlib";
 import { expect, it, onTestFinished } from "vitest";
-import { clustersOf, has, RELEASES } from "./releases.ts";
+import { clustersOf, has, hasWholeTopics, RELEASES } from "./releases.ts";
 import { archiveOf } from "./sample.ts";
-import { writeCluster } from "./write-cluster.ts";
-import { writeDivergedState, writeEmbeddedState, writeOpened } from "./write-programs.ts";
+import { writeCluster, writeTopics } from "./write-cluster.ts";
+import {
+  writeDivergedState,
+  writeEmbeddedState,
+  writeMarkedBackup,
+  writeOpened,
+} from "./write-programs.ts";
 
 const PRIVATE = [JSON.stringify(hostname()), `${homedir()}/`, process.cwd()];
 
@@ -39,6 +44,11 @@ it.each(RELEASES)("writes the sample of $commit", async (release) => {
   if (has(release, "divergedState")) await writeDivergedState(writing);
   if (has(release, "open")) {
     for (const ending of ["closed", "killed"] as const) await writeOpened(writing, ending);
+  }
+  if (hasWholeTopics(release)) {
+    await writeMarkedBackup(writing);
+    // This comes last, because its idempotency keys expire ten minutes after they were written.
+    await writeTopics(writing);
   }
   writeFileSync(join(draft, "written.json"), JSON.stringify({ timeMs: Date.now() }));
 

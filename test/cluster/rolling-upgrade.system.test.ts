@@ -16,6 +16,7 @@ import { versionsOf } from "../support/cluster-versions.ts";
 import { type Library, PreviousRelease } from "../support/previous-release.ts";
 import { Reminders } from "../support/reminders.ts";
 import { LAST_RELEASE } from "../support/samples/releases.ts";
+import { upgradeSecuredCluster } from "../support/upgrade/secured-upgrade.ts";
 
 /** The number of new acknowledgements to wait for before the next node is restarted. */
 const PROGRESS = 50;
@@ -129,6 +130,11 @@ describe("a cluster of the last release", () => {
     await untilSettled(cluster);
     for (const load of loads) expect(await lost(cluster, load.log, load.clients)).toEqual([]);
   });
+
+  // This repeats the test above with more features, and takes minutes of CPU time.
+  if (IS_SECOND_TIER) {
+    it("is upgraded with TLS, encryption, lz4 and a remote storage", upgradeSecuredCluster);
+  }
 });
 
 /** Returns what is wrong with what the clients appended to `log`, in the copy of any node. */

@@ -3,6 +3,7 @@ import * as present from "../../src/index.ts";
 import type { Client, ClientOptions, Producer } from "../../src/index.ts";
 import type { AppendSeen } from "./cluster-history.ts";
 import type { Library } from "./previous-release.ts";
+import { LONG_RETRY } from "./until.ts";
 
 interface Load extends Pick<ClientOptions, "tls" | "token"> {
   /** The number of pending appends per client. By default a killed leader has some of them. */
@@ -57,7 +58,7 @@ export class AppendingClients {
     { inFlight, named, pauseMs, log, library = present, ...identity }: Load = {},
   ): Promise<AppendingClients> {
     const connecting = Array.from({ length: count }, () =>
-      library.connect({ endpoints, ...identity }),
+      library.connect({ endpoints, ...identity }, { timeoutMs: LONG_RETRY.maxElapsedMs }),
     );
     const load = { inFlight, named, pauseMs, log, library };
     return new AppendingClients(await Promise.all(connecting), load);

@@ -4,10 +4,11 @@ import { LONG_RETRY } from "./until.ts";
 
 /** Returns the cluster version of each of these logs on each node. */
 export async function versionsOf(
-  cluster: ProcessCluster,
+  { endpoints, tls }: ProcessCluster,
   logs: readonly string[],
 ): Promise<number[]> {
-  await using client = await connect({ endpoints: cluster.endpoints, retry: LONG_RETRY });
+  const timeLimit = { timeoutMs: LONG_RETRY.maxElapsedMs };
+  await using client = await connect({ endpoints, tls, retry: LONG_RETRY }, timeLimit);
   const versions = [];
   for (const log of logs) {
     const { members } = await client.log(log).admin.status();

@@ -307,7 +307,10 @@ class Redrive {
     if (unsent.length < letters.length && !log.isRestored) throw this.#maybeSentError(log);
 
     // Only the caller can know whether the letters that were sent from that log are these.
-    const passed = log.ofUncertain.find((by) => unsent.some((letter) => hasPassed(by, letter)));
+    // A log that was restored twice has two originals, and the hint must skip the letters of both.
+    const passed = log.ofUncertain
+      .toSorted((one, other) => other.next - one.next)
+      .find((by) => unsent.some((letter) => hasPassed(by, letter)));
     if (passed !== undefined && this.#options.from === undefined) {
       throw this.#passedError(log, passed);
     }

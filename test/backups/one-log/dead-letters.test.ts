@@ -162,6 +162,22 @@ describe("a redrive after a restore of the log of dead letters", () => {
     expect(await shop.values("jobs")).toBe("abba");
   });
 
+  it("advises an offset that skips all sent letters after a second restore", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.restoreLetters();
+    await shop.fail("jobs", "b");
+    await shop.redrive("jobs", { deadLetters: "dead" });
+    await shop.fail("jobs", "c");
+    await shop.restoreLetters();
+
+    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject({
+      hint: expect.stringContaining("--from 2 --log jobs` skips them"),
+    });
+    await shop.redrive("jobs", { deadLetters: "dead", from: { offset: 2 } });
+    expect(await shop.values("jobs")).toBe("aabbcc");
+  });
+
   it("remembers the new log although it had no letter to send", async () => {
     const shop = await Shop.withLetters("a");
     await shop.redrive("jobs");

@@ -37,6 +37,7 @@
  * - 14: `control: consumerLogs` lists the logs with queues, without `retention.keep.unprocessed`.
  * - 15: `control: open` with `filter`: the keys that a group reads.
  * - 15: `control: snapshot` with `keepsTombstonesFrom`, and groups with `tombstonesGoneTo`.
+ * - 15: `control: snapshot` with `passesNoJob`.
  * - 15: `control: open` and `position` with `progress`: a named producer on a whole topic.
  * - 15: `control: open` of the kind `request`: a name for one request.
  * - 15: groups and queues with `wholeTopic`.

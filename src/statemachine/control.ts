@@ -51,13 +51,14 @@ export type LogControl =
    * The cleanup policy may delete or compact sealed segments up to `index`, which is the last entry
    * of a segment. If `purgeTo` is set, the entry also orders a purge (a full compaction), and
    * `purgeTo` is the offset after the records up to `index`. A group may still need the tombstones
-   * from `keepsTombstonesFrom` on.
+   * from `keepsTombstonesFrom` on. With `passesNoJob`, the leader saw no open job up to `index`.
    */
   | {
       readonly control: "snapshot";
       readonly index: LogIndex;
       readonly purgeTo?: Offset;
       readonly keepsTombstonesFrom?: Offset;
+      readonly passesNoJob?: true;
     }
   /** Starts a new time period and a new segment. Later entries may have earlier timestamps. */
   | { readonly control: "time" }
@@ -253,6 +254,7 @@ function logControlOf(fields: JsonFields): LogControl | undefined {
       index: fields["index"] as LogIndex,
       ...(isPosition(fields["purgeTo"]) && { purgeTo: fields["purgeTo"] as Offset }),
       ...(isPosition(keptFrom) && { keepsTombstonesFrom: keptFrom as Offset }),
+      ...(fields["passesNoJob"] === true && { passesNoJob: true }),
     };
   }
   if (control === "version" && isPosition(fields["version"])) {

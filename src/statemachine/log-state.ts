@@ -323,11 +323,17 @@ export class LogState {
   }
 
   #markSnapshot(control: SnapshotControl, header: FrameHeader): void {
-    const { index: upTo, keepsTombstonesFrom, purgeTo } = control;
+    const { index: upTo, keepsTombstonesFrom, passesNoJob, purgeTo } = control;
     if (upTo <= this.#snapshotMark.index) return;
     const { baseOffset, timestamp } = header;
     const index = LogIndex(Math.min(upTo, header.index - 1));
-    this.#snapshotMark = { index, timestamp, period: this.period, keepsTombstonesFrom };
+    this.#snapshotMark = {
+      index,
+      timestamp,
+      period: this.period,
+      keepsTombstonesFrom,
+      passesNoJob,
+    };
     if (purgeTo === undefined) return;
 
     const nextOffset = Offset(Math.min(purgeTo, baseOffset));
@@ -372,6 +378,8 @@ export interface SnapshotMark {
   readonly period?: TimePeriod | undefined;
   /** The position of the slowest group. Only a deadline drops tombstones from here on. */
   readonly keepsTombstonesFrom?: Offset | undefined;
+  /** True if the leader saw that every job up to `index` was closed. */
+  readonly passesNoJob?: true | undefined;
 }
 
 /** The key that encrypts the records from offset `from` on, until the next key begins. */
@@ -458,6 +466,7 @@ export function encodeStateImage(image: StateImage): Uint8Array {
     snapshot: {
       index: snapshot.index,
       keepsTombstonesFrom: snapshot.keepsTombstonesFrom,
+      passesNoJob: snapshot.passesNoJob,
       ...(snapshot.period !== undefined && { period: periodFields(snapshot.period) }),
       timestamp: snapshot.timestamp,
     },
@@ -506,6 +515,7 @@ export function decodeStateImage(bytes: Uint8Array): StateImage {
       timestamp,
       ...(snapshotPeriod !== undefined && { period: periodOf(snapshotPeriod) }),
       ...(isCount(keepsTombstonesFrom) && { keepsTombstonesFrom: keepsTombstonesFrom as Offset }),
+      ...(fieldsOf(snapshot)["passesNoJob"] === true && { passesNoJob: true }),
     },
     ...(periods.length > 0 && { periods: periods.map(periodOf) }),
     ...(configuration !== undefined && { configuration: configurationOf(configuration) }),

@@ -221,12 +221,15 @@ export class Compactor implements Cleaner {
    * oldest job. But a snapshot may be an operator's, or older than a queue or the policy `compact`.
    */
   #awaitedJob({ last, order }: DueCompaction): Unprocessed | undefined {
-    const { state } = this.#context;
+    const { budgets, state } = this.#context;
     if (order.isPurge === true && state.settings?.maxCompactionLagMs !== undefined) {
       return undefined;
     }
 
     const job = this.#truncation.retentionInput().oldestJob();
+    // On a low disk, the log of a queue may not catch up before a compaction has made room.
+    const trustsLeader = budgets.lowDisk.isLow && state.snapshotMark.passesNoJob === true;
+    if (job?.by === "unknown" && trustsLeader) return undefined;
     return reaches(last, job) ? job : undefined;
   }
 

@@ -1,6 +1,7 @@
 import { type LogIndex, Offset } from "../../common/brand.ts";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { reaches } from "../../replica/truncation/retention.ts";
 import type { Consumer, Unprocessed } from "../../replica/truncation/unprocessed.ts";
 import type { SnapshotControl } from "../../statemachine/control.ts";
 import {
@@ -95,14 +96,24 @@ export class ConsumerMonitor {
    */
   snapshotEntry(index: LogIndex): SnapshotControl {
     const { neighbour, state } = this.#context;
-    const entry = { control: "snapshot", index } as const;
-    if (state.settings === undefined || !compacts(state.settings)) return entry;
-    if (state.clusterVersion < SINCE_VERSION.keptTombstones) return entry;
+    const plain = { control: "snapshot", index } as const;
+    if (state.settings === undefined || !compacts(state.settings)) return plain;
+    if (state.clusterVersion < SINCE_VERSION.keptTombstones) return plain;
+    const entry: SnapshotControl = this.#passesNoJob(index)
+      ? { ...plain, passesNoJob: true }
+      : plain;
 
     const knowsAll = this.#otherIds([]).every((id) => neighbour(id)?.isCurrent === true);
     const slowest = () => this.#slowestOf(({ kind }) => kind !== "queue")?.offset;
     const from = knowsAll ? slowest() : state.logStartOffset;
     return from === undefined ? entry : { ...entry, keepsTombstonesFrom: Offset(from) };
+  }
+
+  /** Only a node that waits for another log needs to be told this, so most logs never say it. */
+  #passesNoJob(index: LogIndex): boolean {
+    if (!this.#list?.logs.length && this.#topic.partitions.length === 0) return false;
+    const last = this.#context.log.segments().find(({ lastIndex }) => lastIndex === index);
+    return last !== undefined && !reaches(last, this.oldestJob());
   }
 
   #slowestOf(counts: (consumer: Consumer) => boolean): Unprocessed | undefined {

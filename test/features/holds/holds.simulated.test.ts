@@ -15,7 +15,7 @@ import { decodeStateImage, encodeStateImage } from "../../../src/statemachine/lo
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { RawWorker } from "../queues/raw-worker.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
-import { filesOf, withMutedLogs, withOldPeers } from "../../support/named-logs.ts";
+import { filesOf, logOn, withMutedLogs, withOldPeers } from "../../support/named-logs.ts";
 
 const SOURCE = DEFAULT_LOG.id;
 const KEEP = { retentionKeepUnprocessed: true, retentionBytes: 2048 };
@@ -58,7 +58,7 @@ const AT_VERSION_13: Partial<SimulationOptions> = {
 type Started = Awaited<ReturnType<typeof started>>;
 
 /** Creates a queue in the log `other` that reads the default log, and runs none of its jobs. */
-async function createQueue({ cluster, other, replicaOf }: Started): Promise<void> {
+async function createQueue({ cluster, other, replicaOf }: Started, first?: number): Promise<void> {
   const { reader } = await replicaOf(SOURCE);
   const queue = { name: "send", source: SOURCE, byKey: false, reader: () => reader };
   const ignore = () => {};
@@ -68,7 +68,7 @@ async function createQueue({ cluster, other, replicaOf }: Started): Promise<void
   };
   const options = { ...WORKER_DEFAULTS, name: "", deadLetters: undefined, skipTrimmed: false };
   const joining = (await replicaOf(other)).queues.join(
-    { ...queue, id: undefined, window: undefined, first: undefined },
+    { ...queue, id: undefined, window: undefined, first },
     { id: undefined, held: [], options, stream },
   );
   (await cluster.result(joining)).leave(false);
@@ -292,6 +292,49 @@ describe("a compaction on a disk that is low", () => {
     muted.clear();
     await cluster.result((await replicaOf(other)).queues.command("send", { kind: "delete" }));
     await cluster.until("it has compacted", () => hasSeen("compaction.finished"));
+  });
+
+  it.each([
+    ["the log of a queue", true],
+    ["partition 0", false],
+  ])("makes room to catch up with %s if the leader saw no job", async (_, hasQueue) => {
+    const muted = new Set<string>();
+    const rig = await started(0, {
+      maxUncommittedBytes: 8192,
+      deps: (nodeId, deps) => (nodeId === "n3" ? withMutedLogs(deps, muted) : deps),
+    });
+    const { cluster, other, replicaOf, set, simulation } = rig;
+    const compact = { cleanupPolicy: "compact" } as const;
+    const [first, compacted] = hasQueue ? [] : await cluster.topic("topic", [0, 0], compact);
+    const [awaited, source] = [first?.id ?? other, compacted?.id ?? SOURCE];
+    if (hasQueue) await set(compact);
+
+    // A partition waits for partition 0 only after a start.
+    const behind = cluster.host("n3");
+    muted.add(awaited);
+    simulation.kill(behind);
+    const node = await cluster.restarted(behind);
+    const value = "x".repeat(2500);
+    for (let at = 0; at < 40; at++) await cluster.appendTo(awaited, value);
+    for (let at = 0; at < 80; at++) await cluster.on(compacted).append("key", value);
+    if (hasQueue) await createQueue(rig, 80);
+    await cluster.result((await replicaOf(source)).transfer.request(cluster.host("n1").nodeId));
+    await cluster.result((await replicaOf(source)).maintenance.triggerSnapshot());
+
+    // The free space is too small for the entries that the node lacks.
+    while (cluster.traced("disk.low").length === 0) {
+      leaveFree(behind, lowBytes(simulation.options) - 1000);
+      await simulation.runFor(3000);
+    }
+    muted.clear();
+    const { snapshot } = decodeStateImage(
+      encodeStateImage((await replicaOf(source)).state.image()),
+    );
+    expect(snapshot.passesNoJob).toBe(true);
+    await cluster.until(
+      "it has caught up",
+      () => logOn(node, awaited)?.status().highWatermark === 40,
+    );
   });
 });
 

@@ -67,12 +67,12 @@ export class Configurations {
 
   /** False while a corrupt entry after the current configuration may contain a newer one. */
   get isCurrentKnown(): boolean {
-    return this.newestUnread === undefined;
+    return this.unreadAfterCurrent.length === 0;
   }
 
-  /** The last such entry. As long as it is corrupt, no other repair makes the members known. */
-  get newestUnread(): LogIndex | undefined {
-    return this.#unread.findLast((index) => index > this.current.index);
+  /** The indexes of those entries. */
+  get unreadAfterCurrent(): readonly LogIndex[] {
+    return this.#unread.filter((index) => index > this.current.index);
   }
 
   get current(): Configuration {

@@ -139,9 +139,9 @@ export class Raft {
     return { last: log.last, committed: term === undefined ? log.prev : { index, term } };
   }
 
-  /** The corrupt entry without whose repair this node cannot campaign, if there is one. */
-  get neededToCampaign(): LogIndex | undefined {
-    return this.#state.log.configurations.newestUnread;
+  /** The corrupt entries that keep this node from campaigning. */
+  get neededToCampaign(): readonly LogIndex[] {
+    return this.#state.log.configurations.unreadAfterCurrent;
   }
 
   /** Whether a write has made no progress for longer than `limitMs`. */

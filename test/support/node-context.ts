@@ -110,7 +110,7 @@ export function testReplicaContext(given: ReplicaGiven = {}): FeatureContext {
     state: (state ?? new LogState()) as LogState,
   };
 
-  const core = { mayDiscard: () => false, neededToCampaign: undefined };
+  const core = { mayDiscard: () => false, neededToCampaign: [] };
   return {
     ...context,
     unrepaired: new UnrepairedCorruption({ ...context, core, marks, unread: [] }),

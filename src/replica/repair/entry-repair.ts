@@ -162,11 +162,10 @@ export class EntryRepair {
     if (this.#stopped || !log.corrupt.includes(entry)) return;
 
     const mayBeInStore = remote.holdsEntry(entry.index) && !this.#corruptInStore.has(entry);
-    const mayBeAtPeer = answers.some(
-      ([, answer]) => answer === undefined || answer.kind === "have",
-    );
-    if (mayBeInStore || mayBeAtPeer || answers.length === 0) unrepaired.unobtainable.delete(entry);
-    else unrepaired.unobtainable.add(entry);
+    const mayBeAtPeer = answers.some(([, answer]) => maySendLater(answer));
+    const asked = answers.map(([peer]) => peer);
+    if (mayBeInStore || mayBeAtPeer || asked.length === 0) unrepaired.unobtainable.delete(entry);
+    else unrepaired.unobtainable.set(entry, asked);
 
     const unanswered: string[] = [];
     const deniedBy: NodeId[] = [];
@@ -280,6 +279,12 @@ export class EntryRepair {
     const cancel = scheduler.after(delayMs, () => resolve());
     return promise.then(cancel);
   }
+}
+
+/** A peer with a corrupt copy counts, because it may know a source that this node does not. */
+function maySendLater(answer: FetchAnswer | undefined): boolean {
+  if (answer === undefined || answer.kind === "have") return true;
+  return answer.kind === "haveFaulty" && answer.isHeld === true;
 }
 
 /** Ignores a LogError, because the entry may have left the log meanwhile. */

@@ -49,8 +49,8 @@ interface Parts {
 export class UnrepairedCorruption {
   readonly #parts: Parts;
   readonly #searches = new WeakMap<CorruptEntry, FailedSearch>();
-  /** The entries that no member has sent in the last search, although all have answered. */
-  readonly unobtainable = new WeakSet<CorruptEntry>();
+  /** The entries of which the last search found no copy at all, with the nodes that it asked. */
+  readonly unobtainable = new WeakMap<CorruptEntry, readonly NodeId[]>();
   /** True if every other node has answered that it cannot supply the corrupt compacted files. */
   areFilesLost = false;
 
@@ -72,11 +72,19 @@ export class UnrepairedCorruption {
     return this.#parts.log.corrupt.find((entry) => !this.#isSetAside(entry));
   }
 
-  /** Whether this node cannot campaign, and no repair will change that. */
+  /**
+   * Whether this node cannot campaign, and no repair will change that. The repair of one entry may
+   * name a member that has the others, so all of them count, and every member must have been asked.
+   */
   get barsCampaign(): boolean {
-    const { core, log } = this.#parts;
+    const { core, log, members } = this.#parts;
+    const isUnobtainable = (entry: CorruptEntry): boolean => {
+      const asked = this.unobtainable.get(entry);
+      return asked !== undefined && members.peers.every((peer) => asked.includes(peer));
+    };
+    const unobtainable = new Set(log.corrupt.filter(isUnobtainable).map(({ index }) => index));
     const needed = core.neededToCampaign;
-    return log.corrupt.some((entry) => entry.index === needed && this.unobtainable.has(entry));
+    return needed.length > 0 && needed.every((index) => unobtainable.has(index));
   }
 
   /** Whether this node can neither commit nor acknowledge, and no repair is under way. */

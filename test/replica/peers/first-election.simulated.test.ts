@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Term } from "../../../src/common/brand.ts";
 import { DEFAULT_LOG } from "../../../src/common/log-id.ts";
+import type { Membership } from "../../../src/common/membership.ts";
 import type { LogApi } from "../../../src/node/node-api.ts";
 import type { LogEnds } from "../../../src/raft/index.ts";
 import { ClosedLog } from "../../../src/node/named-logs/closed-log.ts";
@@ -61,16 +62,39 @@ async function muteKeeper(cluster: SmallCluster): Promise<void> {
   replica()?.core.hold();
 }
 
-/** Returns where the log's last entry begins and ends on this node's disk. */
-async function lastEntryOf(cluster: SmallCluster, log: LogApi) {
-  const { lastIndex } = log.status().raft!;
-  const { file, position, frame } = await cluster.result(log.replica().reader.entry(lastIndex));
+/** Returns where the entry begins and ends on this node's disk. */
+async function placeOf(cluster: SmallCluster, log: LogApi, index: LogIndex) {
+  const { file, position, frame } = await cluster.result(log.replica().reader.entry(index));
   const folder = log.id === DEFAULT_LOG.id ? "data" : `${LOGS_PATH}/${log.id}`;
   return { path: `${folder}/log/${file}`, start: position, end: position + frame.length };
 }
 
+const lastEntryOf = (cluster: SmallCluster, log: LogApi) =>
+  placeOf(cluster, log, log.status().raft!.lastIndex);
+
+function withLearner(present: Membership): Membership {
+  const added = { nodeId: "n4", peerAddress: "n4", clientAddress: "n4" };
+  return { ...present, learners: ["n4"], nodes: [...(present.nodes ?? []), added] };
+}
+
+/**
+ * Commits an entry without records and a record together, so that no index entry shows their
+ * commit. Returns the index of the first.
+ */
+async function changeAndAppend(cluster: SmallCluster, leader: LogApi): Promise<LogIndex> {
+  const { lastIndex } = leader.status().raft!;
+  const changed = leader.replica().settings.change({ retentionMs: 600_000 });
+  await cluster.until("it is proposed", () => leader.status().raft!.lastIndex > lastIndex);
+  await cluster.appendTo(leader.id, "kept");
+  await cluster.result(changed);
+  const hasBoth = (log: LogApi) => log.status().raft!.durableIndex > lastIndex + 1;
+  await cluster.until("all have both", () => cluster.openLogs.every(hasBoth));
+  return LogIndex(lastIndex + 1);
+}
+
 /** With this byte corrupt, an entry without records may be a configuration. */
 const HEADER_BYTE = 9;
+const SLOW_REPAIR = { operation: "write", path: /\.log/, effect: "slow", delayMs: 3000 } as const;
 
 describe("two disks that are set back to copies from the same term", () => {
   it("lose no record of a quiescent log if all nodes start together", async () => {
@@ -134,10 +158,74 @@ describe("two disks that are set back to copies from the same term", () => {
     start(cluster, "n1", "n2");
     await cluster.simulation.runFor(2000);
     expect(cluster.host("n1").node?.defaultLog.status().corruption).toBeDefined();
-    const slow = { operation: "write", path: /\.log$/, effect: "slow", delayMs: 3000 } as const;
-    cluster.host("n1").disk.fault({ ...slow, times: 1 });
+    cluster.host("n1").disk.fault({ ...SLOW_REPAIR, times: 1 });
     start(cluster, "n3");
     await expectKept(cluster, [DEFAULT_LOG.id]);
+  });
+
+  it("lose none if only a first repair names the member that has the next entry", async () => {
+    const options = { nodes: 4, founders: 3, segmentBytes: 1 << 16 };
+    const cluster = await new SmallCluster(3, {}, options).startFounders();
+    const leader = await cluster.leadingLog();
+    const keeper = cluster.host(leader.status().raft!.nodeId);
+    const old = cluster.simulation.running.filter((host) => host !== keeper);
+    await cluster.simulation.runFor(2000);
+    const { lastIndex } = leader.status().raft!;
+    start(cluster, "n4");
+    await cluster.changeMembers(withLearner);
+    await cluster.simulation.runFor(3000);
+    const copy = gathered(old);
+
+    const changed = await changeAndAppend(cluster, leader);
+    const places = [];
+    for (let index = lastIndex + 1; index <= changed; index++) {
+      places.push(await placeOf(cluster, leader, LogIndex(index)));
+    }
+    cluster.stop();
+    // This start moves the entries to the segment from the journal, which would repair them.
+    await cluster.restarted(keeper);
+    await stopCleanly(cluster.simulation);
+    for (const host of old) putBack(copy, host);
+    for (const place of places) keeper.disk.flip(place.path, place.start + HEADER_BYTE);
+
+    for (const host of [...old, cluster.host("n4")]) await cluster.restarted(host);
+    keeper.disk.fault({ ...SLOW_REPAIR, delayMs: 2200, times: places.length });
+    start(cluster, keeper.nodeId);
+    await expectKept(cluster, [DEFAULT_LOG.id]);
+  });
+
+  it("lose none while the others repair their own copies from the remote store", async () => {
+    const remote = { remoteStorageEnable: true };
+    const cluster = await SmallCluster.started(3, remote, { remoteStorage: true });
+    const leader = await cluster.leadingLog();
+    const keeper = cluster.host(leader.status().raft!.nodeId);
+    const old = cluster.simulation.hosts.filter((host) => host !== keeper);
+    const { maintenance, settings } = leader.replica();
+    await cluster.simulation.runFor(2000);
+    await cluster.result(settings.change({ retentionMs: 900_000 }));
+    const { path, start: position } = await lastEntryOf(cluster, leader);
+    // A checkpoint lists only the uploads that have ended, so it takes a second one.
+    for (const value of ["uploaded", "listed"]) {
+      await cluster.appendTo(leader.id, value);
+      await cluster.result(maintenance.roll());
+      await cluster.simulation.runFor(4000);
+    }
+    const copy = gathered(old);
+
+    await cluster.appendTo(leader.id, "kept");
+    cluster.stop();
+    for (const host of old) putBack(copy, host);
+    for (const { disk } of cluster.simulation.hosts) disk.flip(path, position + HEADER_BYTE);
+    // Without its checkpoints, the third node does not know that the store has the entry.
+    const checkpoints = keeper.disk.files().filter((file) => file.endsWith(".checkpoint"));
+    for (const file of checkpoints) keeper.disk.remove(file);
+
+    for (const host of old) {
+      await cluster.restarted(host);
+      host.disk.fault({ ...SLOW_REPAIR, times: 1 });
+    }
+    start(cluster, keeper.nodeId);
+    expect(await cluster.appendTo(leader.id, "next")).toBe(3);
   });
 
   it("elect nobody after the third node has died, until it returns", async () => {

@@ -1,6 +1,6 @@
 import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { exactName } from "../../common/partition-name.ts";
-import { recordOfBatch } from "../../wire/records/record-batch.ts";
+import { recordOfBatch, splitBatch } from "../../wire/records/record-batch.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import { isFinal } from "../connection/retries.ts";
 import { conditionPartition } from "../topics/key-partitions.ts";
@@ -24,8 +24,10 @@ export class KeyConditions {
   #placed: Promise<void> = Promise.resolve();
   /** With `stopOnFailure`, the latest conditional append, for which all later ones wait. */
   #undecided: Blocker | undefined;
-  /** For each partition, the latest unsettled append that has left it for another one. */
-  readonly #left = new Map<number, Blocker>();
+  /** The unsettled appends that have left the partition of their hash. */
+  readonly #moved = new Map<PendingAppend, Blocker>();
+  /** The keys of the appends that were compared, so that each is decoded only once. */
+  readonly #keys = new WeakMap<PendingAppend, ReadonlySet<string>>();
 
   constructor(context: ClientContext, host: RouterHost) {
     this.#context = context;
@@ -40,7 +42,9 @@ export class KeyConditions {
   queued(append: PendingAppend): void {
     const { followsKeys, stopsOnFailure, writers } = this.#host;
     this.#holdFor(this.#undecided, append);
-    this.#holdFor(this.#left.get(append.position), append);
+    for (const [moved, blocker] of this.#moved) {
+      if (this.#shareKey(moved, append)) this.#holdFor(blocker, append);
+    }
     if (append.expect === undefined && !followsKeys) return;
     if (stopsOnFailure) this.#holdLaterOnesFor(append);
 
@@ -67,15 +71,19 @@ export class KeyConditions {
     this.#undecided = { serial, settled };
   }
 
-  /** Holds the later appends in the partition that an append leaves, as they may have its key. */
+  /** Holds the later appends of the same key in the partition that an append leaves. */
   #keepPlace(append: PendingAppend): void {
-    const { position, serial } = append;
-    const settled = whenSettled(append, () => {
-      if (this.#left.get(position)?.serial === serial) this.#left.delete(position);
-    });
-    this.#left.set(position, { serial, settled });
-    const { buffer } = this.#host.writers.at(position);
-    for (const other of buffer.unsettled()) this.#holdFor({ serial, settled }, other);
+    const settled = whenSettled(append, () => this.#moved.delete(append));
+    const blocker = { serial: append.serial, settled };
+    this.#moved.set(append, blocker);
+    for (const other of this.#host.writers.at(append.position).buffer.unsettled()) {
+      if (this.#shareKey(append, other)) this.#holdFor(blocker, other);
+    }
+  }
+
+  #shareKey(one: PendingAppend, other: PendingAppend): boolean {
+    const keys = this.#keys.getOrInsertComputed(one, keysIn);
+    return !keys.isDisjointFrom(this.#keys.getOrInsertComputed(other, keysIn));
   }
 
   /** Never rejects. */
@@ -129,6 +137,11 @@ export class KeyConditions {
     const later = target.buffer.removeQueued(({ serial }) => serial > append.serial);
     for (const one of [append, ...later]) target.add(one);
   }
+}
+
+function keysIn({ payload }: PendingAppend): ReadonlySet<string> {
+  const keys = splitBatch(payload).flatMap(({ key }) => (key === undefined ? [] : [key]));
+  return new Set(keys.map((key) => Buffer.from(key).toString("latin1")));
 }
 
 /** Calls `first` as soon as the append is settled, and then resolves. */

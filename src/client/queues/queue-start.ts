@@ -34,7 +34,7 @@ export class QueueStart {
 
   /** Returns the partitions that `from` concerns if the queue is new. */
   async partitions(signal: AbortSignal): Promise<readonly ClientContext[]> {
-    if (this.#from === "start") return await Topic.of(this.#source).resolved({ signal });
+    if (this.#from === "start") return await Topic.of(this.#source).refreshed(signal);
     const first = this.#searches.get(this.#source);
     if (first === undefined) return await this.#currentPartitions(signal);
 

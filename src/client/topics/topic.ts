@@ -3,6 +3,7 @@ import { deletedLog } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { partitionName } from "../../common/partition-name.ts";
 import { Scope, sleep } from "../../common/scope.ts";
+import type { ResolveLogRequest } from "../../wire/messages/log-messages.ts";
 import {
   callCluster,
   type CallOptions,
@@ -13,6 +14,8 @@ import {
 
 /** How often a client asks whether a topic that it follows has new partitions. */
 export const PARTITIONS_EVERY_MS = 3000;
+
+const REFRESH_TIMEOUT_MS = 2000;
 
 const topics = new WeakMap<ClientContext, Topic>();
 
@@ -57,11 +60,28 @@ export class Topic {
    * Returns all partitions that exist at the call. That needs a majority for the default log, which
    * stores the list of logs, because a single node may not know the newest partitions.
    */
-  async current({ signal, timeoutMs }: CallOptions = {}): Promise<readonly ClientContext[]> {
+  current(options: CallOptions = {}): Promise<readonly ClientContext[]> {
+    return this.#lookUp("CONSISTENCY_LINEARIZABLE", options);
+  }
+
+  /**
+   * Like {@link resolved}, but a handle that was opened earlier asks one node again. That needs no
+   * majority, and if no node answers, the known partitions will do.
+   */
+  async refreshed(signal: AbortSignal): Promise<readonly ClientContext[]> {
+    if (!this.#first.binding.isResolved) return await this.resolved({ signal });
+    const options = { signal, timeoutMs: REFRESH_TIMEOUT_MS };
+    return await this.#lookUp("CONSISTENCY_LOCAL", options).catch(() => this.known);
+  }
+
+  async #lookUp(
+    consistency: ResolveLogRequest["consistency"],
+    { signal, timeoutMs }: CallOptions,
+  ): Promise<readonly ClientContext[]> {
     const { binding, forLog } = this.#first;
     if (!binding.meansTopic) return this.known;
 
-    const request = { name: binding.name, consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    const request = { name: binding.name, consistency };
     const cluster = forLog(DEFAULT_LOG_NAME);
     const answer = await callCluster(cluster, "read", "ResolveLog", request, { signal, timeoutMs });
     if (answer.id !== (binding.id ?? answer.id)) throw deletedLog(binding.name);

@@ -114,6 +114,18 @@ describe.each(["group", "queue"] as const)("A %s", (kind) => {
     await cluster.sleep(5000);
     expect(seen).toEqual(["kept", "kept"]);
   });
+
+  it("that is new begins at the oldest records, also on an old handle", async () => {
+    const { client, cluster, rides, trim } = await started(1);
+    await client.logs.extend("rides", 2);
+    for (const partition of [0, 1]) await trim(partition);
+
+    const seen: unknown[] = [];
+    const note: Handler = ({ value }) => void seen.push(value);
+    void consume(rides, note, {}).catch(({ code }) => seen.push(code));
+    await cluster.until(() => seen.length === 2);
+    expect(seen).toEqual(["kept", "kept"]);
+  });
 });
 
 describe("A tail", () => {
@@ -180,6 +192,52 @@ describe("A producer on a topic", () => {
     repair();
 
     expect(await run(Promise.all(appends))).toMatchObject([{ partition: 1 }, { partition: 2 }]);
+    expect(await run(client.log("rides").view({ codec }).get(key))).toBe("last");
+  });
+
+  it("holds back only the key of such an append, until that append is settled", async () => {
+    const rig = await startedTopic({ settings: { keyIndex: true } });
+    const { client, cluster, run } = rig;
+    const [slow, quick, other] = keysOf(30).filter((one) => partitionForKey(one, 3) === 2);
+    await run(client.log("rides@1").producer().append({ key: slow, value: "a" }));
+    await run(client.log("rides@0").producer().append({ key: quick, value: "a" }));
+    const producer = client.log("rides").producer();
+
+    const repair = await rig.breakPartition(1);
+    const stored: string[] = [];
+    const append = async (key: string | undefined, value: string, options = {}) => {
+      await producer.append({ key, value }, options);
+      stored.push(value);
+    };
+    const appends = [append(slow, "slow", { ifOffset: 0 })];
+    appends.push(append(quick, "quick", { ifOffset: 0 }), append(other, "other"));
+    await cluster.simulation.runFor(500);
+    appends.push(append(slow, "last"));
+    await cluster.simulation.runFor(500);
+    expect(stored.toSorted()).toEqual(["other", "quick"]);
+
+    repair();
+    await run(Promise.all(appends));
+    expect(stored.slice(2)).toEqual(["slow", "last"]);
+  });
+
+  it("keeps that order after a conditional append of another key has ended", async () => {
+    const rig = await startedTopic({ settings: { keyIndex: true } });
+    const { client, cluster, run } = rig;
+    const [key, other] = keysOf(30).filter((one) => partitionForKey(one, 3) === 2);
+    await run(client.log("rides@1").producer().append({ key, value: "a" }));
+    await run(client.log("rides@0").producer().append({ key: other, value: "a" }));
+    const producer = client.log("rides").producer();
+
+    const repair = await rig.breakPartition(1);
+    const first = producer.append({ key, value: "conditional" }, { ifOffset: 0 });
+    const between = producer.append({ key: other, value: "b" }, { ifOffset: 0, timeoutMs: 500 });
+    await run(Promise.allSettled([between]));
+    const last = producer.append({ key, value: "last" });
+    await cluster.simulation.runFor(500);
+    repair();
+
+    await run(Promise.all([first, last]));
     expect(await run(client.log("rides").view({ codec }).get(key))).toBe("last");
   });
 });

@@ -149,7 +149,7 @@ describe("a log with partitions, whose name begins with a dash", () => {
   });
 
   it("is extended only with --yes once it has keys", async () => {
-    expect(await run("log extend people --partitions 4", 3)).toContain("add --yes");
+    expect(await run("log extend people --partitions 4", 3)).toContain("--partitions 4 --yes");
     await run("log extend people --partitions 4 --yes");
   });
 

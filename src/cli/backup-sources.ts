@@ -5,7 +5,7 @@ import { withLogFlag } from "../common/log-hints.ts";
 import { cipherOf, isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
 import { exactName, withSiblings } from "../common/partition-name.ts";
 import { type BackupSource, type BackupSources, isFaultOfLog } from "../storage/backup/copy-log.ts";
-import type { LogToCopy } from "../storage/backup/create-backup.ts";
+import type { LogToCopy } from "../backups/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
 import type { RequestOf, ResponseOf } from "../wire/call-network.ts";
 import type { NodeConnections } from "../wire/grpc/calls.ts";

@@ -55,7 +55,7 @@ export const BACKUP_BUGS: readonly Mutant[] = [
     breaks: "The backup does not name the log that it lacks.",
     edits: [
       {
-        file: "storage/backup/create-backup.ts",
+        file: "backups/create-backup.ts",
         find: "undefined && options.logs.length > 1",
         replace: "undefined && options.logs.length < 1",
       },

@@ -9,7 +9,7 @@ import {
   prepareFolder,
 } from "../../storage/backup/backup-folder.ts";
 import { type BackupSource, type BackupSources, copyLog } from "../../storage/backup/copy-log.ts";
-import { withoutFiles } from "../../storage/backup/create-backup.ts";
+import { withoutFiles } from "../create-backup.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import { allSegments } from "../../wire/answers/segment-pages.ts";
 import { planTopic } from "../restore/restore-plan.ts";

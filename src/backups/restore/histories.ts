@@ -54,10 +54,19 @@ async function fits(place: BackupPlace, backup: Backup, history: Collected): Pro
     for (const other of new Set(history.copies.get(log.id))) {
       // Releases up to 0.4.0 could copy a lagging node, so the newer copy may be shorter.
       const [shorter, longer] = log.end.index <= other.end.index ? [log, other] : [other, log];
-      if (!mayContinue(longer, shorter) || (await predates(place, longer, shorter))) return false;
+      if (!(await mayFollow(place, longer, shorter))) return false;
     }
   }
   return true;
+}
+
+/** Returns false if the files show that `copy` does not continue the history of `before`. */
+export async function mayFollow(
+  place: BackupPlace,
+  copy: BackupLog,
+  before: BackupLog,
+): Promise<boolean> {
+  return mayContinue(copy, before) && !(await predates(place, copy, before));
 }
 
 /**

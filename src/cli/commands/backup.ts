@@ -19,7 +19,7 @@ import {
   missingTexts,
   storedPath,
 } from "../../storage/backup/backup-folder.ts";
-import { createBackup } from "../../storage/backup/create-backup.ts";
+import { createBackup } from "../../backups/create-backup.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { BackupProgress } from "../backup-progress.ts";
 import {

@@ -14,7 +14,7 @@ import type { ClientProcess } from "../../../src/testing/sim/calls/client-proces
 import { SimDisk } from "../../../src/testing/sim/disk/index.ts";
 import { type Backup, listBackups } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSource, BackupSources } from "../../../src/storage/backup/copy-log.ts";
-import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../src/backups/create-backup.ts";
 import type { CallNetwork, UnaryName } from "../../../src/wire/call-network.ts";
 import { testKey } from "../../support/encryption.ts";
 import { type ClusterOptions, SmallCluster } from "../../support/small-cluster.ts";

@@ -14,7 +14,7 @@ import {
   writeBackup,
 } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSource, BackupSources } from "../../../src/storage/backup/copy-log.ts";
-import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../src/backups/create-backup.ts";
 import type { RestorePoint } from "../../../src/storage/backup/restore-log.ts";
 import { backUp, FOLDER } from "../../storage/support/backup-bench.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";

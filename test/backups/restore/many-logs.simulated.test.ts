@@ -17,7 +17,7 @@ import {
   writeBackup,
 } from "../../../src/storage/backup/backup-folder.ts";
 import type { BackupSources } from "../../../src/storage/backup/copy-log.ts";
-import { createBackup, type LogToCopy } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup, type LogToCopy } from "../../../src/backups/create-backup.ts";
 import type { FileSystem } from "../../../src/storage/disk/file-system.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { TopicSettings } from "../../../src/features/topics/topic-settings.ts";
@@ -808,6 +808,8 @@ describe("a restore from several backups", () => {
     await setBack.fill(2);
     const live = await backUpAll(setBack, elsewhere);
     expect(abandoned.start.index > live.end.index).toBe(kind === "trimmed");
+    // A backup must not make a folder that a restore refuses.
+    await expect(backUpAll(old, elsewhere.fork())).rejects.toThrow("use a new folder");
     for (const path of elsewhere.files()) disk.put(path, elsewhere.readFile(path));
     const both = new RegExp(`several histories.*${abandoned.id}.*${live.id}`);
     await expect(pruneBackups(disk.mount(), FOLDER, (all) => all.slice(-1))).rejects.toThrow(both);

@@ -6,7 +6,7 @@ import type * as api from "../../../src/features/maintenance/maintenance-api.ts"
 import { Rescue } from "../../../src/backups/rescue/rescue.ts";
 import { SimDisk } from "../../../src/testing/sim/disk/index.ts";
 import type { SimHost } from "../../../src/testing/sim/cluster/host.ts";
-import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../src/backups/create-backup.ts";
 import { restoreBackup } from "../../../src/backups/restore/restore-backup.ts";
 import { decodeStateImage } from "../../../src/statemachine/log-state.ts";
 import { unlocatedFrom } from "../../../src/statemachine/remote-segments.ts";

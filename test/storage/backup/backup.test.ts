@@ -6,7 +6,7 @@ import { SimDisk } from "../../../src/testing/sim/disk/index.ts";
 import { type Backup, listBackups, storedPath } from "../../../src/storage/backup/backup-folder.ts";
 import { verifyFiles } from "../../../src/storage/backup/check-backup.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
-import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../src/backups/create-backup.ts";
 import { readContents, restoreLog } from "../../../src/storage/backup/restore-log.ts";
 import { withFile } from "../../../src/storage/disk/file-system.ts";
 import { listSegments } from "../../../src/storage/recovery/list.ts";

@@ -13,7 +13,7 @@ import { servedBy } from "../../../src/testing/sim/matrix/repair-check.ts";
 import { RestartedCluster } from "../../../src/testing/sim/matrix/restarted-cluster.ts";
 import type { Simulation } from "../../../src/testing/sim/cluster/simulation.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
-import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../src/backups/create-backup.ts";
 import { restoreBackup } from "../../../src/backups/restore/restore-backup.ts";
 import { lines, verify } from "../support/written-disk.ts";
 

@@ -3,7 +3,7 @@ import { SimDisk } from "../../../src/testing/sim/disk/index.ts";
 import { type Backup } from "../../../src/storage/backup/backup-folder.ts";
 import { readStoredLog, verifyFiles } from "../../../src/storage/backup/check-backup.ts";
 import type { BackupSource } from "../../../src/storage/backup/copy-log.ts";
-import { createBackup } from "../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../src/backups/create-backup.ts";
 import { restoreBackup } from "../../../src/backups/restore/restore-backup.ts";
 import type { RestorePoint } from "../../../src/storage/backup/restore-log.ts";
 import { openDataDirectory } from "../../../src/storage/data-directory.ts";

@@ -7,7 +7,7 @@ import { pruneBackups } from "../../../../src/backups/restore/prune-backups.ts";
 import { faultsOf } from "../../../../src/backups/restore/verify-backup.ts";
 import { listBackups } from "../../../../src/storage/backup/backup-folder.ts";
 import type { BackupSource, BackupSources } from "../../../../src/storage/backup/copy-log.ts";
-import { createBackup } from "../../../../src/storage/backup/create-backup.ts";
+import { createBackup } from "../../../../src/backups/create-backup.ts";
 import type { FileSystem } from "../../../../src/storage/disk/file-system.ts";
 import type { SegmentStatus } from "../../../../src/storage/types.ts";
 import { allSegments } from "../../../../src/wire/answers/segment-pages.ts";

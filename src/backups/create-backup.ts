@@ -1,13 +1,13 @@
-import { FatalError, LogError } from "../../common/errors.ts";
+import { FatalError, LogError } from "../common/errors.ts";
 import {
   cipherOf,
   DEFAULT_LOG,
   isDefaultLog,
   type LogRef,
   type NamedLog,
-} from "../../common/log-id.ts";
-import { byCreation, topicOf } from "../../common/topics.ts";
-import type { FileSystem } from "../disk/file-system.ts";
+} from "../common/log-id.ts";
+import { byCreation, topicOf } from "../common/topics.ts";
+import type { FileSystem } from "../storage/disk/file-system.ts";
 import {
   type Backup,
   backupId,
@@ -15,12 +15,17 @@ import {
   listBackups,
   LOG_BEGIN,
   logsOf,
-  mayContinue,
   type MissingLog,
   prepareFolder,
   writeBackup,
-} from "./backup-folder.ts";
-import { type BackupSources, copyLog, type CopyProgress, isFaultOfLog } from "./copy-log.ts";
+} from "../storage/backup/backup-folder.ts";
+import {
+  type BackupSources,
+  copyLog,
+  type CopyProgress,
+  isFaultOfLog,
+} from "../storage/backup/copy-log.ts";
+import { mayFollow } from "./restore/histories.ts";
 
 export interface LogToCopy {
   /** If omitted, this is the default log. */
@@ -86,7 +91,7 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
   const times = { madeAt: wallMs, clusterTime: options.clusterTime };
   const backup = { id: backupId(namedAt), ...times, clusterId, clusterVersion, ...copied };
 
-  refuseIfSetBack(folder, backup, backups);
+  await refuseIfSetBack(options, backup, backups);
   await writeBackup(fileSystem, folder, backup);
   return backup;
 }
@@ -95,12 +100,16 @@ export async function createBackup(options: CreateOptions): Promise<Backup | und
  * `prune` and `restore` take a longer copy of a log for the successor of a shorter one. After a
  * cluster was set back, the earlier backups have records that no later backup replaces.
  */
-function refuseIfSetBack(folder: string, backup: Backup, earlier: readonly Backup[]): void {
+async function refuseIfSetBack(
+  { fileSystem, folder }: CreateOptions,
+  backup: Backup,
+  earlier: readonly Backup[],
+): Promise<void> {
   const copies = new Map(logsOf(backup).map((log) => [log.id, log]));
   for (const other of earlier) {
     for (const before of logsOf(other)) {
       const copy = copies.get(before.id);
-      if (copy === undefined || mayContinue(copy, before)) continue;
+      if (copy === undefined || (await mayFollow({ fileSystem, folder }, copy, before))) continue;
       throw new FatalError(
         "config",
         `the backup ${other.id} in ${folder} has entries of the log ` +

@@ -2,6 +2,7 @@ import { FatalError } from "../../common/errors.ts";
 import { timeText } from "../../common/text/event-text.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import { type NamedPosition, isGroup } from "../../statemachine/positions.ts";
+import type { Queue } from "../../statemachine/queues.ts";
 import { areSameSettings, compacts, hasRetention } from "../../statemachine/settings.ts";
 import { type Backup, type BackupLog, logOf, logsOf } from "../../storage/backup/backup-folder.ts";
 import { corruptionOf } from "../../storage/backup/check-backup.ts";
@@ -31,6 +32,8 @@ export interface BestCopy extends RestoredPart {
    * True if no backup reaches back to the restore point, so the copy is the earliest one available.
    */
   readonly isLater: boolean;
+  /** True if a group or a queue may have passed records since the restore point. */
+  readonly hasLaterReaders?: boolean;
   /**
    * Descriptions of the records that the log had, or may have had, at the restore point and that
    * are not restored.
@@ -96,15 +99,31 @@ async function compactedAfter(
   if (!isUnchanged || manifest.logStartOffset > logStartOffset) return undefined;
 
   const part = await readCopy(place, log, { timestamp });
-  const hasMoved = groupsOf(part).some(({ usedMs }) => usedMs > timestamp);
+  const earlier = closest.isLater ? undefined : closest;
+  const usedLater = groupsOf(part).filter(({ usedMs }) => usedMs > timestamp);
   const missing = [
     ...beginningTexts(part),
-    ...undatedTexts(part, closest.isLater ? undefined : closest),
-    hasMoved ? LATER_GROUPS : undefined,
+    ...undatedTexts(part, earlier),
+    usedLater.length > 0 ? LATER_GROUPS : undefined,
     hasQueues(part) ? LATER_JOBS : undefined,
   ].filter((text) => text !== undefined);
   const exact = { endsAtPoint: true, isLater: false, corruption: undefined };
-  return { ...part, ...exact, backups: [backup], missing };
+  const hasLaterReaders = hasAdvanced(usedLater, earlier) || hasClosedJobs(part, earlier);
+  return { ...part, ...exact, backups: [backup], hasLaterReaders, missing };
+}
+
+/** Whether a group is further than in the copy `earlier`. Without that copy, it began at 0. */
+function hasAdvanced(groups: readonly NamedPosition[], earlier?: RestoredPart): boolean {
+  const before = earlier === undefined ? [] : groupsOf(earlier);
+  return groups.some(({ id, next }) => next > (before.find((one) => one.id === id)?.next ?? 0));
+}
+
+/** Whether a queue has closed more jobs than in the copy `earlier`. It stores no time of that. */
+function hasClosedJobs({ state }: RestoredPart, earlier?: RestoredPart): boolean {
+  const closedOf = (queue?: Queue): number => (queue ? queue.next - queue.jobs.size : 0);
+  return state.queues
+    .all()
+    .some((one) => closedOf(one) > closedOf(earlier?.state.queues.get(one.id)));
 }
 
 /** Returns the newest intact copy that reaches back to `to`, or else the oldest intact copy. */

@@ -208,7 +208,7 @@ async function restoreAs(
     if (acceptLoss) return;
     for (const { corruption } of logs) if (corruption !== undefined) say(corruption);
     const next = "nothing was changed; --accept-loss restores what is left, also with --dry-run";
-    refuseShortfall(plan, unreadOf(plan), next);
+    refuseShortfall(plan, unreadOf(plan), next, { withoutReaders });
   };
 
   const { printAdded, withRunningCluster } = await import("../added-log.ts");
@@ -348,15 +348,16 @@ function warnOfMissing({ leftOut, logs }: RestorePlan): void {
 }
 
 /**
- * Corruption, records from after the restore point and a default log that is set back are errors,
+ * Corruption, a state from after the restore point and a default log that is set back are errors,
  * so that a script does not use such logs unnoticed.
  * @param unread the corrupt backup files that may list more of the wanted records
  * @throws Failure
  */
-function refuseShortfall(
+export function refuseShortfall(
   { leftOut, logs }: RestorePlan,
   unread: readonly string[],
   next: string | undefined,
+  { withoutReaders = false } = {},
 ): void {
   const corrupt = [
     ...logs.filter(({ corruption }) => corruption !== undefined),
@@ -372,6 +373,12 @@ function refuseShortfall(
   const later = logs.filter(({ contents, isLater }) => isLater && isCompacted(contents));
   if (later.length > 0) {
     throw invalidValue("--to", `compaction left only a later state of ${namesOf(later)}`, next);
+  }
+  const skipping = logs.filter(({ hasLaterReaders }) => hasLaterReaders === true);
+  if (skipping.length > 0 && !withoutReaders) {
+    const readers = `the groups or queues of ${namesOf(skipping)}`;
+    const what = `compaction left only a later state of ${readers}, so they may skip records`;
+    throw invalidValue("--to", what, next);
   }
   if (logs[0].isSetBack === true) {
     throw invalidValue(

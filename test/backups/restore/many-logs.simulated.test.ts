@@ -7,6 +7,7 @@ import { seededRandom } from "../../../src/common/platform.ts";
 import { pruneBackups } from "../../../src/backups/restore/prune-backups.ts";
 import { restoreBackup } from "../../../src/backups/restore/restore-backup.ts";
 import { faultsOf } from "../../../src/backups/restore/verify-backup.ts";
+import { refuseShortfall } from "../../../src/cli/commands/restore.ts";
 import { ALL_LOST, everyBoundary, SimDisk } from "../../../src/testing/sim/disk/index.ts";
 import {
   type Backup,
@@ -496,8 +497,41 @@ describe("a restore from several backups", () => {
     await giveGroup(old, map, orders, 20);
     await giveQueue(old, map, orders, 20);
     await clean(old, map);
-    const { logs } = await restore(disk.mount(), await backUpAll(old, disk), { to });
+    const plan = await restore(disk.mount(), await backUpAll(old, disk), { to });
+    const { logs } = plan;
     expect(logs.at(-1)?.missing.join()).toMatch(/groups skip records.*closed since do not run/);
+    expect(() => refuseShortfall(plan, [], undefined)).toThrow("log map, so they may skip");
+    expect(() => refuseShortfall(plan, [], undefined, { withoutReaders: true })).not.toThrow();
+  });
+
+  it.each(["group", "queue"])("fails only if a later %s has passed records", async (kind) => {
+    const { cluster: old, disk, orders } = await shop(21);
+    const map = await old.createLog("map", { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 });
+    await old.on(map).append("k", "value");
+    await giveGroup(old, map, orders, 5);
+    await giveQueue(old, map, orders, 5);
+    await backUpAll(old, disk);
+    await old.on(map).append("k", "only in the later backup");
+    const to = await now(old);
+
+    const restoreAgain = async () => {
+      await old.result((await old.leaderOf(map)).replica().maintenance.roll(true));
+      await old.simulation.runFor(1000);
+      await clean(old, map);
+      const copy = disk.fork();
+      await backUpAll(old, copy);
+      const { backups } = await listBackups(copy.mount(), FOLDER);
+      const plan = await restore(copy.mount(), backups[0] as Backup, { backups, to });
+      expect(plan.logs.at(-1)?.missing.join()).toContain("LATER ones are restored");
+      refuseShortfall(plan, [], undefined);
+    };
+    await giveGroup(old, map, orders, 5);
+    await deal(old, map, { open: [5], next: 6 });
+    await restoreAgain();
+
+    if (kind === "group") await giveGroup(old, map, orders, 6);
+    else await deal(old, map, { close: { finished: [4] } });
+    await expect(restoreAgain()).rejects.toThrow("may skip records");
   });
 
   it("says that the groups and queues of a quiet log come from an older backup", async () => {

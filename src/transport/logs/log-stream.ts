@@ -10,13 +10,11 @@ import type { ReplicationSpans } from "../replication-spans.ts";
 import type { Pulses } from "./pulses.ts";
 
 /** Requests come from the node that opened the stream, answers from the other one. */
-export type LogMessage = {
-  readonly logId: LogId;
-} & /** An answer has the sender's {@link LogStreamContext.newestLog}. */
-(
+export type LogMessage = { readonly logId: LogId } & (
   | {
       readonly kind: "raft";
       readonly message: PeerMessage;
+      /** An answer has the sender's {@link LogStreamContext.newestLog}. */
       readonly newestLog?: number | undefined;
     }
   /** A handshake, or the answer with the same `callId`. */

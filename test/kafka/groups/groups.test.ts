@@ -10,6 +10,7 @@ import {
   OFFSET_COMMIT,
   LIST_GROUPS,
   OFFSET_DELETE,
+  OFFSET_FETCH,
 } from "../../../src/kafka/protocol/groups.ts";
 import { DELETE_TOPICS } from "../../../src/kafka/protocol/topics.ts";
 import { forgetName, seekGroup } from "../../../src/service/positions.ts";
@@ -191,7 +192,10 @@ describe("Kafka groups", () => {
     const errors = await run(one.commit({ orders: 1, "orders@1": 2, "orders@2": 3 }));
     expect(errors).toEqual(["NONE", "NONE", "UNKNOWN_TOPIC_OR_PARTITION"]);
     expect(await run(one.offsets())).toEqual({ orders: 1, "orders@1": 2 });
-    expect(await run(member().offsets(["orders@1"]))).toEqual({ "orders@1": -1 });
+    // To Kafka's clients, the name of a partition is no topic.
+    const asked = { ...one.claim, topics: [{ name: "orders@1", partitions: [0] }] };
+    const { groups } = await run(connect().call(OFFSET_FETCH, { ...asked, groups: [asked] }));
+    expect(groups[0]?.topics[0]?.partitions).toMatchObject([{ offset: -1 }]);
     // Without a rebalance, a leader that restarts would never assign the new partition.
     await run(restarted.join(["orders"]));
     expect(restarted.joined).toMatchObject({ generation: 2, skipsAssignment: false });

@@ -67,7 +67,7 @@ export async function fillTopics(client: Client, nodes: ProcessCluster): Promise
   await client.logs.create(COUNTS, {}, { partitions: 2 });
   await importRuns(client, 1);
   for (const log of ["default", CLICKS]) expect((await post(nodes, log, REQUEST)).status).toBe(200);
-  await client.logs.extend(CLICKS, 3);
+  await client.logs.extend(CLICKS, 3, { confirmMovedKeys: true });
   await importRuns(client, 2);
   await consume(client, await recordsIn(client.log(CLICKS)));
 

@@ -48,7 +48,7 @@ const WITH_ONE_NODE = RELEASES.filter(({ clusterVersion, commit }, at) =>
     ? commit === LAST_RELEASE.commit
     : clusterVersion !== RELEASES[at - 1]?.clusterVersion,
 ).map(({ commit }) => commit);
-const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4", "1204edf9"];
+const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4", "1204edf9", "5223b25c"];
 /** The first tier restores a backup of each format, and one of the last release. */
 const WITH_BACKUPS = [
   "58ebfe4e",
@@ -56,6 +56,7 @@ const WITH_BACKUPS = [
   "727ea1a4",
   "1a9a60fe",
   "1204edf9",
+  "5223b25c",
   LAST_RELEASE.commit,
 ];
 

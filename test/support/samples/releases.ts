@@ -22,6 +22,7 @@ export const RELEASES: readonly Release[] = [
   { commit: "965dfad4", name: "0.10.0", clusterVersion: 13 },
   { commit: "060957ad", name: "0.11.0", clusterVersion: 13 },
   { commit: "1204edf9", name: "0.12.0", clusterVersion: 14 },
+  { commit: "5223b25c", name: "0.13.0", clusterVersion: 15 },
 ];
 
 const CHANGELOG = readFileSync(new URL("../../../CHANGELOG.md", import.meta.url), "utf8");

@@ -15,12 +15,6 @@ import {
 } from "./sim-verdict.ts";
 import { onCtrlC } from "../stop-signals.ts";
 
-/**
- * The number of simulations in one message to a worker. It is large enough to make messages cheap,
- * and small enough for the search to stop quickly.
- */
-const BATCH = 4;
-
 export const search = defineCommand({
   details:
     "Prints the faults, how often they struck after each kind of past, the rare states that\n" +
@@ -60,15 +54,12 @@ export const search = defineCommand({
     const endSeed = firstSeed + seeds;
     let nextSeed = firstSeed;
     let summary = EMPTY_SUMMARY;
-    const cpuSeconds = await withWorkers<readonly RunOptions[], Summary>(
+    const cpuSeconds = await withWorkers<RunOptions, Summary>(
       packagePath("dist/lib/seed-worker.js"),
       workers,
       async (ask) => {
         while (nextSeed < endSeed && performance.now() <= endMs) {
-          const length = Math.min(BATCH, endSeed - nextSeed);
-          const batch = Array.from({ length }, (_, i) => ({ ...options, seed: nextSeed + i }));
-          nextSeed += length;
-          const more = await ask(batch);
+          const more = await ask({ ...options, seed: nextSeed++ });
           // Read the sum only now: other workers added to it during the await.
           summary = addUp(summary, more);
           reportProgress(progressText(summary, seeds));

@@ -181,7 +181,7 @@ describe("Kafka groups", () => {
   });
 
   it("have a position in each partition, and keep their members when a topic grows", async () => {
-    const { cluster, connect, log, member, run } = await started();
+    const { cluster, connect, log, run } = await started();
     const id = await cluster.kafka.createTopic("orders");
     const create = () => new GroupMember(connect(["read:orders"]), "billing", "a");
     const [one, restarted] = [create(), create()];

@@ -6,7 +6,7 @@ import { systemClock } from "../../common/system-platform.ts";
 const QUIET_MS = 1000;
 const POLL_MS = 20;
 const CHUNK_BYTES = 64 << 10;
-/** This many bytes at the end of a file show whether it was written anew. */
+/** This many bytes at the end of a file show whether it was rewritten. */
 const ENDING_BYTES = 256;
 
 interface Time {
@@ -34,7 +34,7 @@ export async function* laterBytes(
   for (;;) {
     const buffer = Buffer.allocUnsafe(CHUNK_BYTES);
     let added = buffer.subarray(0, readSync(fd, buffer));
-    // The bytes of a file that was written anew do not continue the line.
+    // The bytes of a file that was rewritten do not continue the line.
     if (!bytesBefore(fd, stats.size).equals(ending)) return;
     if (added.length > 0) quietMs = 0;
     else if (quietMs >= QUIET_MS) return;

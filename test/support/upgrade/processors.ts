@@ -7,7 +7,7 @@ export const RESULT_LOGS = { queue: "invoices", group: "totals" } as const;
 export class Processors {
   /** The number of records that each of them has handled. */
   readonly handled = { queue: 0, group: 0 };
-  /** What they were told without having to stop. */
+  /** The notices that did not stop them. */
   readonly notices: string[] = [];
   readonly #stop = new AbortController();
   readonly #running: Promise<unknown>;

@@ -116,7 +116,7 @@ export class UpgradeLoad implements AsyncDisposable {
     await Promise.all([this.#processors.stop(), this.#watch.stop()]);
   }
 
-  /** Compares what the programs were told with the copy of each node, which must have caught up. */
+  /** Compares the acknowledged records with the copy of each node, which must have caught up. */
   async check(): Promise<void> {
     const { appenders, kafka } = this.#parts;
     const inputs: string[][] = [];

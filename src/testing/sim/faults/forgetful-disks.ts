@@ -214,7 +214,7 @@ function deletesSegments(host: SimHost, log: SimLog): boolean {
 
 /**
  * Returns true if an index with entries follows the last `.log` file, as between two unlinks of a
- * reset. That looks as if the newest segment was lost. Any other lone index is no reason to halt.
+ * reset. That looks as if the newest segment was lost. Any other lone index does not halt a node.
  */
 export function endsWithLoneIndex(host: SimHost, log: SimLog): boolean {
   const files = log.filesOn(host).flatMap((path) => {

@@ -82,7 +82,7 @@ export const SNAPSHOT_WINDOW_BYTES = 4 << 20;
  * The largest checkpoint, which is a file with the state machine's state at one log index. A larger
  * file counts as corrupt and is not read.
  */
-export const MAX_CHECKPOINT_BYTES = 320 << 20;
+export const MAX_CHECKPOINT_BYTES = 256 << 20;
 /** Largest snapshot that a node accepts. */
 export const MAX_SNAPSHOT_BYTES = 2 ** 42;
 

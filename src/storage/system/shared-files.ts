@@ -7,11 +7,13 @@ import { FatalError } from "../../common/errors.ts";
 import {
   HARD_STATE_FILE,
   IDENTITY_FILE,
+  join,
   LINK_OWNER_FILE,
   LOG_DIRECTORY,
   pairOf,
 } from "../disk/layout.ts";
 import { inodeIn } from "./held-folder.ts";
+import { readText } from "./process-identity.ts";
 import { sortFiles } from "../own-files.ts";
 
 /** A directory, and the path by which this process reaches it. */
@@ -22,21 +24,27 @@ export interface Place {
 
 /** The paths in a directory through which it may share files. */
 interface Links {
-  /** The folders that are symbolic links, or are on another device than their parent. */
+  /** The folders that are symbolic links or mount points. */
   readonly folders: readonly string[];
+  /** The folders that name an owner. A link or a mount in another directory may lead to them. */
+  readonly marked: readonly string[];
   /** The files that are written in place, and that have a second name. */
   readonly files: readonly string[];
 }
+
+/** The real paths of mount points, by their last name. */
+type MountPoints = ReadonlyMap<string, readonly string[]>;
 
 /**
  * Makes a directory the owner of the folders that it links to.
  * @throws FatalError("config") if another directory may write the same files.
  */
 export async function takeLinkedFolders(place: Place): Promise<void> {
-  const { files, folders } = await linksIn(place);
-  const [file] = files;
+  const links = await linksIn(place);
+  const [file] = links.files;
   if (file !== undefined) throw sharedFile(place, file);
 
+  const folders = new Set([...links.folders, ...links.marked]);
   for (const folder of folders) {
     const owner = await otherOwnerOf(place, folder);
     if (owner !== undefined) throw sharedFolder(place, folder, owner);
@@ -61,14 +69,19 @@ export async function firstLinkIn(place: Place): Promise<string | undefined> {
 /** Skips what cannot be read, because one broken log must not keep the others from starting. */
 async function linksIn({ at }: Place): Promise<Links> {
   const list = (folder: string) => fs.readdir(folder).catch(() => undefined);
-  const { folders, own } = await sortFiles({ list }, at);
+  const { folders, foreign, own } = await sortFiles({ list }, at);
+  const others = new Set(foreign);
+  const mounts = await mountPoints();
 
   const matching = async (paths: readonly string[], test: (one: string) => Promise<boolean>) => {
     const results = await Promise.all(paths.map((one) => test(one).catch(() => false)));
     return paths.filter((_, index) => results[index]).map((one) => path.relative(at, one));
   };
   return {
-    folders: await matching(folders, leadsElsewhere),
+    folders: await matching(folders, (folder) => isLinkOrMount(folder, mounts)),
+    marked: folders
+      .filter((folder) => others.has(join(folder, LINK_OWNER_FILE)))
+      .map((folder) => path.relative(at, folder)),
     files: await matching(writtenInPlace(own), hasSecondName),
   };
 }
@@ -84,9 +97,23 @@ function writtenInPlace(files: readonly string[]): readonly string[] {
   return [...states, ...newest.values()];
 }
 
-async function leadsElsewhere(folder: string): Promise<boolean> {
+async function isLinkOrMount(folder: string, mounts: MountPoints): Promise<boolean> {
   const own = await fs.lstat(folder);
-  return own.isSymbolicLink() || own.dev !== (await fs.stat(path.dirname(folder))).dev;
+  if (own.isSymbolicLink() || own.dev !== (await fs.stat(path.dirname(folder))).dev) return true;
+  return mounts.get(path.basename(folder))?.includes(await fs.realpath(folder)) ?? false;
+}
+
+/** Only this list of Linux shows a bind mount that stays on the device of its parent. */
+async function mountPoints(): Promise<MountPoints> {
+  const lines = (await readText("/proc/self/mountinfo"))?.split("\n") ?? [];
+  const points = lines
+    .flatMap((line) => line.split(" ")[4] ?? [])
+    .map((point) => point.replace(/\\([0-7]{3})/g, (_, code: string) => fromOctal(code)));
+  return Map.groupBy(points, (point) => path.basename(point));
+}
+
+function fromOctal(code: string): string {
+  return String.fromCodePoint(Number.parseInt(code, 8));
 }
 
 async function hasSecondName(file: string): Promise<boolean> {

@@ -6,7 +6,13 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
-import { DEFAULT_LOG_NAME, idIfNamed, type LogRef } from "../../common/log-id.ts";
+import {
+  DEFAULT_LOG_NAME,
+  idIfNamed,
+  type LogRef,
+  sequenceOf,
+  tokenOf,
+} from "../../common/log-id.ts";
 import { formerLettersName, hashOfParts, redriveName } from "../../common/redrive-names.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
 import { exactName, partitionOf, partitionsOf, withSiblings } from "../../common/partition-name.ts";
@@ -84,7 +90,7 @@ interface DeadLetterLog {
   readonly isRestored: boolean;
   /** True if `from` concerns only these letters, and none of another partition. */
   readonly isAlone: boolean;
-  /** The producer for this partition of the only deleted log, until it has progress of its own. */
+  /** The producer of the only deleted log that can be its original, until this log has progress. */
   readonly ofDeleted: readonly WireName[];
   /**
    * Likewise those of the logs that may be its original or not: several deleted ones, and those
@@ -93,6 +99,12 @@ interface DeadLetterLog {
   readonly ofUncertain: readonly WireName[];
   /** Returns the end of the letters that name another log, of which the source is a copy. */
   readonly formerEnd: (log: string) => number;
+}
+
+interface DeletedLog {
+  readonly id: string;
+  /** Known only from its producer. A name without a number may be that of any partition. */
+  readonly partition: number | undefined;
 }
 
 interface FoundLogs extends Pick<RedriveResult, "missingLogs"> {
@@ -233,6 +245,7 @@ class Redrive {
     const present = used.filter((id) => !missing.includes(id));
     const progressOf = (id: string, partition: number) =>
       producerIn(names, redriveName(id, this.#name, partition));
+    const deletedLogs = missing.map((id) => deletedLogOf(id, this.#name, names));
 
     // The call that names a restored log opens its producer, so that later calls need no name. It
     // may have been interrupted, so one partition stands for its topic.
@@ -265,7 +278,9 @@ class Redrive {
         earlier?.next ? [] : ids.flatMap((one) => progressOf(one, partition) ?? []);
       // A restored log does not know its original, and another log's progress would skip letters.
       const deleted = progressIn(missing);
-      const areSeveral = missing.length > partitions || deleted.length > 1;
+      const isRival = (one: string): boolean =>
+        !progressOf(one, partition) && !isOtherPartition(one, partition, deletedLogs);
+      const areSeveral = deleted.length > 1 || missing.some(isRival);
       const others = {
         isAlone: this.#isWhole && partitions === 1,
         ofDeleted: areSeveral ? [] : deleted,
@@ -518,6 +533,26 @@ export function overwritingText(source: string): string {
 /** Whether the producer of another log has gone beyond this letter, if that log had it too. */
 function hasPassed({ next, usedTimestamp }: WireName, { offset, timestamp }: LogRecord): boolean {
   return offset < next && timestamp <= usedTimestamp;
+}
+
+function deletedLogOf(id: string, queue: string, { names }: NamesResponse): DeletedLog {
+  const prefix = `${redriveName(id, queue)}-`;
+  const name = names.find((one) => one.kind === "producer" && one.name?.startsWith(prefix))?.name;
+  return { id, partition: name === undefined ? undefined : Number(name.slice(prefix.length)) };
+}
+
+/**
+ * Whether the deleted log `id` was certainly not this partition of a topic. The ids of partitions
+ * that were created together have the same token and consecutive sequences.
+ */
+function isOtherPartition(id: string, partition: number, deleted: readonly DeletedLog[]): boolean {
+  return deleted.some((sibling) => {
+    if (tokenOf(sibling.id) !== tokenOf(id)) return false;
+    const distance = sequenceOf(id) - sequenceOf(sibling.id);
+    if (sibling.partition === undefined) return distance > partition;
+    const own = sibling.partition + distance;
+    return own >= 0 && own !== partition;
+  });
 }
 
 function producerIn({ names }: NamesResponse, name: string): WireName | undefined {

@@ -239,6 +239,54 @@ describe("a redrive from a topic of dead letters", () => {
     expect(await shop.values("jobs")).toBe("abcabc");
   });
 
+  it.each([
+    ["a", "d"],
+    ["b", "e"],
+  ])("does not skip the letter %s for the progress in another deleted topic", async (old, sent) => {
+    const shop = await Shop.withTopic(3, old);
+    await shop.run((client) => client.logs.create("later", {}, { partitions: 3 }));
+    shop.deadLetters = `later@${old === "a" ? 0 : 1}`;
+    await shop.fail("jobs", sent);
+    await shop.operator.backUp();
+    for (const name of ["dead", "later"]) {
+      await shop.cluster.delete((await partitionsIn(shop.cluster, name))[0]);
+      if (name === "dead") await shop.redrive("jobs");
+    }
+    await shop.operator.restore("dead", "dead");
+
+    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject({
+      hint: expect.stringContaining("--dead-letters=dead --from start"),
+    });
+    await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
+    expect(await shop.values("jobs")).toBe(`${old}${sent}${sent}${old}`);
+  });
+
+  it.each([
+    ["a", "bc"],
+    ["b", "ac"],
+  ])("skips the sent letter %s although other partitions have no progress", async (sent, later) => {
+    const shop = await Shop.withTopic(3, sent);
+    await shop.redrive("jobs");
+    await shop.fail("jobs", ...later);
+    await shop.restoreLetters();
+
+    const told = await shop.redrive("jobs", { deadLetters: "dead" });
+    expect(told).toMatchObject({ redriven: 2, skipped: 1 });
+  });
+
+  it("skips the sent letters of a topic that was extended before its restore", async () => {
+    const shop = await Shop.withTopic(2, "ab");
+    await shop.run((client) => client.logs.extend("dead", 3, { confirmMovedKeys: true }));
+    shop.deadLetters = "dead@2";
+    await shop.fail("jobs", "c");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "d");
+    await shop.restoreLetters();
+
+    const told = await shop.redrive("jobs", { deadLetters: "dead" });
+    expect(told).toMatchObject({ redriven: 1, skipped: 3 });
+  });
+
   it("remembers all restored partitions, although the call that named them has ended", async () => {
     const shop = await Shop.withTopic(2, "ab");
     await shop.restoreLetters();

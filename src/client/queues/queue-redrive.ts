@@ -279,7 +279,7 @@ class Redrive {
       // A restored log does not know its original, and another log's progress would skip letters.
       const deleted = progressIn(missing);
       const isRival = (one: string): boolean =>
-        !progressOf(one, partition) && !isOtherPartition(one, partition, deletedLogs);
+        !progressOf(one, partition) && !isOtherPartition(one, partition, partitions, deletedLogs);
       const areSeveral = deleted.length > 1 || missing.some(isRival);
       const others = {
         isAlone: this.#isWhole && partitions === 1,
@@ -545,13 +545,19 @@ function deletedLogOf(id: string, queue: string, { names }: NamesResponse): Dele
  * Whether the deleted log `id` was certainly not this partition of a topic. The ids of partitions
  * that were created together have the same token and consecutive sequences.
  */
-function isOtherPartition(id: string, partition: number, deleted: readonly DeletedLog[]): boolean {
+function isOtherPartition(
+  id: string,
+  partition: number,
+  partitions: number,
+  deleted: readonly DeletedLog[],
+): boolean {
   return deleted.some((sibling) => {
     if (tokenOf(sibling.id) !== tokenOf(id)) return false;
     const distance = sequenceOf(id) - sequenceOf(sibling.id);
-    if (sibling.partition === undefined) return distance > partition;
-    const own = sibling.partition + distance;
-    return own >= 0 && own !== partition;
+    const own = (sibling.partition ?? 0) + distance;
+    // Two restores of one backup have the same token too.
+    if (distance !== 0 && own >= partitions) return false;
+    return sibling.partition === undefined ? own > partition : own >= 0 && own !== partition;
   });
 }
 

@@ -287,6 +287,31 @@ describe("a redrive from a topic of dead letters", () => {
     expect(told).toMatchObject({ redriven: 1, skipped: 3 });
   });
 
+  it("does not take two restores of one backup for the partitions of one topic", async () => {
+    const shop = await Shop.withTopic(3, "c");
+    const remove = async (name: string) =>
+      shop.cluster.delete((await partitionsIn(shop.cluster, name))[0]);
+    await shop.redrive("jobs");
+    await shop.restoreLetters();
+    await shop.fail("jobs", "f");
+    await shop.redrive("jobs", { deadLetters: "dead" });
+    await remove("dead");
+    await shop.operator.restore("dead", "dead");
+    await shop.fail("jobs", "b");
+    await shop.operator.backUp();
+    await remove("dead");
+
+    await shop.run((client) => client.logs.create("later", {}, { partitions: 3 }));
+    shop.deadLetters = "later";
+    await shop.fail("jobs", "e");
+    await shop.redrive("jobs");
+    await remove("later");
+    await shop.operator.restore("dead", "dead");
+
+    await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
+    expect(await shop.values("jobs")).toBe("ccffbeebc");
+  });
+
   it("remembers all restored partitions, although the call that named them has ended", async () => {
     const shop = await Shop.withTopic(2, "ab");
     await shop.restoreLetters();

@@ -154,18 +154,34 @@ const RSYSLOG = `
   exec 3<&0; cat <&3 >"$FOLDER/input" &
   exec "$0/usr/sbin/rsyslogd" -n -i NONE -f "$1" -M "$(echo "$0"/usr/lib/*/rsyslog)"`;
 
+export interface Rsyslog {
+  /** The folder that stands for the root of the file system. */
+  readonly folder: string;
+  /** The folder of the shared libraries, which has the modules in `rsyslog`. */
+  readonly libraries: string;
+  readonly version: string;
+}
+
 /** The packages are only unpacked, because installing them would start a service. */
-function rsyslog(): Client {
+export function unpackRsyslog(): Rsyslog {
   const folder = join(CACHE, "rsyslog");
   const needs = "Debian with its lists of packages (apt-get update)";
   const packages = ["rsyslog", "rsyslog-kafka", "libestr0", "libfastjson4"];
-  run(needs, ["apt-get", "download", ...packages], folder);
+  if (!existsSync(join(folder, "usr/sbin/rsyslogd"))) {
+    run(needs, ["apt-get", "download", ...packages], folder);
+  }
+
   const files = readdirSync(folder).filter((file) => file.endsWith(".deb"));
   for (const file of files) run(needs, ["dpkg", "-x", file, "."], folder);
   const libraries = run(needs, ["sh", "-c", 'dirname "$PWD"/usr/lib/*/rsyslog'], folder).trim();
+  return { folder, libraries, version: versionIn(files.join(" "), /rsyslog-kafka_([\d.]+)/) };
+}
+
+function rsyslog(): Client {
+  const { folder, libraries, version } = unpackRsyslog();
   return {
     ...kcat(),
-    version: versionIn(files.join(" "), /rsyslog-kafka_([\d.]+)/),
+    version,
     isShipper: true,
     produce: (brokers, topic) => ({
       words: ["sh", "-c", RSYSLOG, folder, join(PROGRAMS, "rsyslog.conf")],

@@ -1,5 +1,6 @@
 import { Offset } from "../common/brand.ts";
 import { copyError, LogError } from "../common/errors.ts";
+import { kafkaSequence } from "../common/kafka-sequence.ts";
 import type { LogApi } from "../node/node-api.ts";
 import type { AppendAck } from "../replica/appends/append-api.ts";
 import { frameBytes, offsetAfterFrames } from "../service/read.ts";
@@ -7,6 +8,7 @@ import type { LogRecord } from "../wire/messages/log-messages.ts";
 import { iterateFrames, recordsFrom } from "../wire/records/frame-records.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { KafkaError } from "./errors.ts";
+import type { KafkaProducer } from "./records/batches.ts";
 import { NO_TIME, type TimedOffset } from "./times.ts";
 
 /** Where and when a batch was written. */
@@ -37,6 +39,25 @@ export async function checkDuplicate(
   }
   const timestamp = stored[0]?.timestamp ?? NO_TIME;
   return { offset, timestamp, isUnverified: stored.length < sent.length };
+}
+
+/**
+ * Returns the error for a batch that the log has refused. A batch that precedes all those which the
+ * log remembers of its producer may have been written, so it gets a timeout. If it were called out
+ * of order, Java's client would give it and the later batches new numbers, and write them again.
+ */
+export function refusalOfBatch(
+  log: LogApi,
+  producer: KafkaProducer | undefined,
+  error: LogError,
+): LogError | KafkaError {
+  if (producer === undefined || error.code !== "SEQUENCE_CONFLICT") return error;
+
+  const known = log.recoveredReplica?.positions.find("kafkaProducer", String(producer.id));
+  // Just after the numbers have wrapped, `next` is the lower one.
+  const oldest = Math.min(known?.latest[0]?.sequence ?? 0, known?.next ?? 0);
+  if (kafkaSequence(producer.epoch, producer.sequence) >= oldest) return error;
+  return new KafkaError("REQUEST_TIMED_OUT", "later batches of the producer are written already");
 }
 
 /** Returns the records that the log still has from offset `first` up to `end`. */

@@ -10,7 +10,7 @@ import type { Release } from "../service/pending-appends.ts";
 import { countNewRecords, encodeRecordBatch } from "../wire/records/record-batch.ts";
 import { formatError } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
-import { checkDuplicate, type WrittenBatch } from "./duplicates.ts";
+import { checkDuplicate, refusalOfBatch, type WrittenBatch } from "./duplicates.ts";
 import { KafkaError, kafkaCodeOf } from "./errors.ts";
 import { answerPartitions, ledPartition } from "./partitions.ts";
 import { mayBeForgotten, newProducerId } from "./producer-ids.ts";
@@ -138,7 +138,7 @@ class PartitionAppend {
         this.#translate(log, records),
       );
       const stamp = producer && (await stampOf(this.#context, this.#topic, log, producer));
-      appended = this.#append(served, payload, recordCount, stamp);
+      appended = this.#append(served, payload, recordCount, stamp, producer);
     } catch (thrown) {
       served?.metrics.refused(thrown instanceof KafkaError ? INVALID : LogError.from(thrown));
       this.#refused(thrown, hasProducerId(records));
@@ -216,6 +216,7 @@ class PartitionAppend {
     payload: Uint8Array,
     recordCount: number,
     producer: ProducerStamp | undefined,
+    sender: KafkaProducer | undefined,
   ): Promise<WrittenBatch> {
     const outcome = Promise.withResolvers<WrittenBatch>();
     let timestamp = NO_TIME;
@@ -227,7 +228,7 @@ class PartitionAppend {
     appendOrRefuse(log, { payload, recordCount, producer, onStamp }, this.#call, (result) => {
       if (result instanceof LogError) this.#refused(result, producer !== undefined);
       metrics.answered(result, recordCount, payload.length);
-      if (result instanceof LogError) outcome.reject(result);
+      if (result instanceof LogError) outcome.reject(refusalOfBatch(log, sender, result));
       else if (!result.duplicate) outcome.resolve({ offset: result.offset, timestamp });
       else checkDuplicate(log, result, payload).then(outcome.resolve, outcome.reject);
     });

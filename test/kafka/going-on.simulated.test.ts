@@ -148,9 +148,8 @@ describe("a producer that a log does not know", () => {
     }
     await cluster.agreed();
     expect([await send(old, 50), await send(old, 50), await send(old, 51)]).toEqual([0, 0, 1]);
-    for (const outOfTurn of [49, 53]) {
-      expect(await send(old, outOfTurn)).toBe("OUT_OF_ORDER_SEQUENCE_NUMBER");
-    }
+    expect(await send(old, 49)).toBe("REQUEST_TIMED_OUT");
+    expect(await send(old, 53)).toBe("OUT_OF_ORDER_SEQUENCE_NUMBER");
     expect(await send(ofEarlierRelease, 9)).toBe(2);
     expect(await send(fresh, 1)).toBe("UNKNOWN_PRODUCER_ID");
     for (const id of [old, ofEarlierRelease]) {

@@ -142,11 +142,18 @@ describe("An idempotent producer", () => {
     expect(await values()).toEqual(["a"]);
   });
 
-  it("is not told that a batch is written when the log has forgotten it", async () => {
+  it("is told neither that a forgotten batch is written, nor to give it a new number", async () => {
     const { send } = await started();
     const batches = [0, 1, 2, 3, 4, 5].map((sequence) => batchOf(["x"], from(sequence)));
     await send(...batches);
-    expect(await send(...batches.slice(0, 2))).toEqual(["OUT_OF_ORDER_SEQUENCE_NUMBER", 1]);
+    expect(await send(...batches.slice(0, 2))).toEqual(["REQUEST_TIMED_OUT", 1]);
+    // The connection stays open, and a gap or a number within the last five is still out of order.
+    expect(await send(batchOf(["x"], from(7)), batchOf(["x", "y"], from(1)))).toEqual([
+      "OUT_OF_ORDER_SEQUENCE_NUMBER",
+      "OUT_OF_ORDER_SEQUENCE_NUMBER",
+    ]);
+    expect(await send(batchOf(["x"], from(6)), batchOf(["x"], from(0, 1)))).toEqual([6, 7]);
+    expect(await send(...batches.slice(0, 1))).toEqual(["INVALID_PRODUCER_EPOCH"]);
   });
 
   it("begins at 0 in a later epoch, which fences the earlier one", async () => {

@@ -324,6 +324,8 @@ export class Replica implements PlainReplicaApi {
     }
 
     this.proposals.leaderChanged(led);
+    // If the clocks have jumped since the last entry, the first append needs the new time.
+    this.duties.updateTime();
     for (const feature of this.features.all) feature.leaderChanged?.(led);
     this.transfer.leaderChanged();
     this.members.leaderChanged();

@@ -26,7 +26,7 @@ export class LeaderDuties {
    */
   check(): void {
     this.#context.time.askOthers();
-    this.#updateTime();
+    this.updateTime();
     this.#updateKey();
     this.#updateVersion();
     for (const feature of this.#features.all) feature.orderDueEntries?.();
@@ -60,7 +60,7 @@ export class LeaderDuties {
    * Corrects the clock that timestamps entries, once a majority of the nodes has disagreed with it
    * for long enough. A `time` entry records the correction.
    */
-  #updateTime(): void {
+  updateTime(): void {
     const { log, state, time } = this.#context;
     if (!this.#proposals.open || !time.isOutdated(log.tail.timestamp)) return;
     // This no-op gets a timestamp of the old period, so the log shows how long that period lasted.

@@ -25,10 +25,7 @@ const CALM_MS = 600_000;
 /** How often the leader asks voters that do not send their time, and how long it waits for each. */
 const ASK_EVERY_MS = 10_000;
 const ASK_TIMEOUT_MS = 1000;
-/**
- * A short-lived node takes a longer downtime for a wrong clock. Two years leave room for a yearly
- * job.
- */
+/** A longer gap after the last entry shows a wrong clock. Two years leave room for a yearly job. */
 const MAX_DOWNTIME_MS = 2 * 365 * 86_400_000;
 
 /**
@@ -51,7 +48,8 @@ export interface Downtime {
  * Provides the time with which a leader stamps records. That is this node's wall clock while a
  * majority of the voters is within a minute of it. Otherwise the log time advances by the monotonic
  * clock, whatever any wall clock says. When a majority agrees on a different time for long enough,
- * the log follows that time in a new time period (docs/internals/log-maintenance.md).
+ * the log follows that time in a new time period (docs/internals/log-maintenance.md). A new leader
+ * does so at once if the gap after the last entry is a jump, which must not count as age.
  *
  * A short-lived node has no other clocks to compare, and may not live long enough to wait. It
  * follows its clock at its start, but a short run leaves it to the next one to count the downtime
@@ -84,10 +82,7 @@ export class LogTime {
   /** The time since which a majority has confirmed the log time. Undefined while it does not. */
   #confirmedSinceMs: number | undefined;
   #askedMs = Number.NEGATIVE_INFINITY;
-  /**
-   * Why the clock of a short-lived node differs from the log's time, until the log follows that
-   * clock.
-   */
+  /** Why the clocks differed from the log's time at the first comparison, until it follows them. */
   #apartBy: "downtime" | "jump" | undefined;
   #downtime: Downtime | undefined;
 
@@ -129,6 +124,7 @@ export class LogTime {
   reset(): void {
     this.#originMs = undefined;
     this.#compared = false;
+    this.#apartBy = undefined;
     this.#other = undefined;
     this.#confirmedSinceMs = undefined;
   }
@@ -290,17 +286,7 @@ export class LogTime {
     let originMs = this.#originMs ?? lastOriginMs;
     if (!this.#compared) {
       originMs = Math.max(originMs, lastOriginMs);
-      // Time has passed since the last entry, so the log time moves forward. It does not move
-      // beyond the time that the previous leader sent, because that would be a jump.
-      if (
-        agreed !== undefined &&
-        this.#context.isShortLived === true &&
-        !isNear(agreed, originMs)
-      ) {
-        this.#apartBy = this.#isJump(lastMs, nowMs + agreed) ? "jump" : "downtime";
-      } else if (agreed !== undefined) {
-        originMs = Math.max(originMs, Math.min(agreed, this.#earlierOriginMs ?? agreed));
-      }
+      if (agreed !== undefined) originMs = this.#crossGap(lastMs, originMs, agreed);
       this.#compared = agreed !== undefined;
     }
 
@@ -321,6 +307,24 @@ export class LogTime {
     if (!isNear(originMs, agreed)) this.#confirmedSinceMs = undefined;
     else this.#confirmedSinceMs ??= nowMs;
     this.#originMs = originMs;
+    return originMs;
+  }
+
+  /**
+   * Returns the origin with which a new leader begins. Time has passed since the last entry, so the
+   * log time moves forward, unless that gap is a jump or the downtime of a short-lived node.
+   */
+  #crossGap(lastMs: number, originMs: number, agreed: number): number {
+    const { clock, isShortLived } = this.#context;
+    // A time beyond the one that the previous leader sent needs a period, after the usual wait.
+    const laterMs = Math.max(originMs, Math.min(agreed, this.#earlierOriginMs ?? agreed));
+    // A short-lived node cannot wait to see whether a clock that was set back stays so.
+    const targetMs = isShortLived === true ? agreed : laterMs;
+    if (lastMs === 0 || isNear(targetMs, originMs)) return laterMs;
+
+    if (this.#isJump(lastMs, clock.nowMs() + targetMs)) this.#apartBy = "jump";
+    else if (isShortLived === true) this.#apartBy = "downtime";
+    else return laterMs;
     return originMs;
   }
 

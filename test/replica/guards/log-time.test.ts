@@ -183,6 +183,19 @@ describe("a time period", () => {
     expect(clocks.lead(60)).toBe(1);
   });
 
+  it("starts at once after a run in 1970, even if the previous leader failed to record it", () => {
+    clocks.time.received(clocks.today);
+    clocks.lastMs = 5000;
+    expect(clocks.lead(1)).toBe(1);
+    expect(clocks.lastMs).toBe(clocks.today);
+  });
+
+  it("does not start in an empty log whose leader alone is in 1970", () => {
+    clocks.skews["n1"] = 5000 - clocks.today;
+    expect(clocks.lead(60)).toBe(0);
+    expect(clocks.lastMs).toBe(clocks.today);
+  });
+
   it("does not start after a long idle time, whichever node leads next", () => {
     clocks.time.received(clocks.today);
     clocks.lastMs = clocks.today - 30 * DAY_MS;

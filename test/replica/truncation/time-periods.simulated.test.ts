@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import type { LogApi } from "../../../src/node/node-api.ts";
 import type { LogNode } from "../../../src/node/node.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
@@ -154,6 +155,54 @@ describe("a log whose clocks were 30 days ahead", () => {
       code: "OFFSET_TRIMMED",
     });
     await expect(cluster.result(watchFrom(since - DAY_MS))).resolves.toBeUndefined();
+  });
+});
+
+describe.for([1, 3])("a cluster of %i that starts with correct clocks", (nodes) => {
+  const create = () => new SmallCluster(27, { retentionMs: 100_000 }, { nodes });
+
+  /** Restarts all nodes with clocks that are `ms` later, and appends as early as possible. */
+  async function restartLater(cluster: SmallCluster, ms: number): Promise<void> {
+    cluster.stop();
+    jump(cluster, ms);
+    cluster.startHosts();
+    const leading = () => cluster.openLogs.find((log) => log.status().raft?.role === "leader");
+    await cluster.until("a node is elected", () => leading() !== undefined);
+    await cluster.result(cluster.propose(leading() as LogApi, "key", "first"));
+  }
+
+  async function expectKeptForRetention(cluster: SmallCluster): Promise<void> {
+    expect(Math.abs((await stampOf(cluster, 12)) - todayIn(cluster))).toBeLessThan(5000);
+    await cluster.simulation.runFor(80_000);
+    expect(Math.max(...cluster.starts)).toBe(0);
+    await cluster.until("all are gone", () => cluster.starts.includes(13), 40_000);
+  }
+
+  it("does not count the gap as age if the previous run was in 1970", async () => {
+    const cluster = create();
+    const behindMs = todayIn(cluster) - 5000;
+    jump(cluster, -behindMs);
+    await (await cluster.start()).fill(12);
+    await restartLater(cluster, behindMs);
+    await expectKeptForRetention(cluster);
+  });
+
+  it("does not count the gap as age if the log has seen the time before", async () => {
+    const cluster = await create().start();
+    await cluster.fill(12);
+    jump(cluster, -30 * DAY_MS);
+    await cluster.until("a period starts", () => periods(cluster) === 1, 15_000);
+    await restartLater(cluster, 30 * DAY_MS);
+    await expectKeptForRetention(cluster);
+  });
+
+  it("counts a downtime of a year as age", async () => {
+    const cluster = create();
+    jump(cluster, -365 * DAY_MS);
+    await (await cluster.start()).fill(12);
+    await restartLater(cluster, 365 * DAY_MS);
+    await cluster.until("old records go", () => Math.max(...cluster.starts) > 0, 15_000);
+    expect(periods(cluster)).toBe(0);
   });
 });
 

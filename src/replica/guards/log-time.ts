@@ -72,6 +72,11 @@ export class LogTime {
    * before it could compare the clocks.
    */
   #earlierOriginMs: number | undefined;
+  /**
+   * The last origin that this node knew in any role, and the log time to which it last saw that
+   * origin jump, or 0.
+   */
+  #seen: { readonly originMs: number; readonly jumpedToMs: number } | undefined;
   /** The origin that a majority shows, and since when, if it differs from the log's origin. */
   #other: { readonly originMs: number; readonly sinceMs: number } | undefined;
   readonly #wait = new DoublingDelay(FIRST_WAIT_MS, MAX_WAIT_MS);
@@ -108,6 +113,7 @@ export class LogTime {
   /** Records the log time that the leader has sent. */
   received(logMs: number): void {
     this.#earlierOriginMs = logMs - this.#context.clock.nowMs();
+    this.#see(this.#earlierOriginMs);
   }
 
   /**
@@ -307,7 +313,24 @@ export class LogTime {
     if (!isNear(originMs, agreed)) this.#confirmedSinceMs = undefined;
     else this.#confirmedSinceMs ??= nowMs;
     this.#originMs = originMs;
+    if (this.#compared) this.#see(originMs);
     return originMs;
+  }
+
+  #see(originMs: number): void {
+    const seen = this.#seen ?? { originMs, jumpedToMs: 0 };
+    const logMs = this.#context.clock.nowMs() + originMs;
+    this.#seen = {
+      originMs,
+      jumpedToMs: isNear(originMs, seen.originMs) ? seen.jumpedToMs : logMs,
+    };
+  }
+
+  /** Whether a leader's time has run from `lastMs` to `wallMs`, and this node saw no jump in it. */
+  #wasIdle(lastMs: number, wallMs: number): boolean {
+    const seen = this.#seen;
+    if (seen === undefined || seen.jumpedToMs > lastMs + MAX_SKEW_MS) return false;
+    return isNear(wallMs, this.#context.clock.nowMs() + seen.originMs);
   }
 
   /**
@@ -331,10 +354,11 @@ export class LogTime {
   /**
    * Whether a clock has jumped since the last entry. It has if it shows an earlier time, or one
    * years later. It also has if it is back at a time that the log had before, because the previous
-   * run was then behind.
+   * run was then behind, unless the log was only idle while that time came again.
    */
   #isJump(lastMs: number, wallMs: number): boolean {
     if (wallMs < lastMs || wallMs - lastMs > MAX_DOWNTIME_MS) return true;
+    if (this.#wasIdle(lastMs, wallMs)) return false;
 
     const isPassedAgain = (ms: number): boolean => lastMs < ms && ms <= wallMs + MAX_SKEW_MS;
     return this.#files().some((file) => isPassedAgain(file.lastTimestamp));

@@ -13,6 +13,7 @@ class Clocks {
   /** Where the log ends: every second one entry. */
   lastMs = 0;
   mono = 5000;
+  readonly files: { lastTimestamp: number }[] = [];
   time = this.started();
 
   get today(): number {
@@ -23,7 +24,7 @@ class Clocks {
     const wallMs = () => this.today + (this.skews["n1"] ?? 0);
     const clock = { nowMs: () => this.mono, wallMs };
     const context = testContext({ options: { voters }, clock });
-    this.time = new LogTime(context, { handshake: () => ({}) as Handshake });
+    this.time = new LogTime(context, { handshake: () => ({}) as Handshake }, () => this.files);
     return this.time;
   }
 
@@ -250,5 +251,39 @@ describe("a time period", () => {
     clocks.skews["n1"] = -DAY_MS;
     expect(clocks.lead(20)).toBe(1);
     expect(clocks.lastMs).toBe(clocks.today - DAY_MS);
+  });
+});
+
+describe("a gap in which a segment from before the clocks were set back ends", () => {
+  beforeEach(() => {
+    clocks.lastMs = clocks.today;
+    clocks.files.push({ lastTimestamp: clocks.today + 5 * MINUTE_MS });
+  });
+
+  it("is idle time if the previous leader's time has run through it", () => {
+    clocks.mono += DAY_MS;
+    clocks.time.received(clocks.today);
+    expect(clocks.lead(60)).toBe(0);
+  });
+
+  it("is idle time if the same node leads again", () => {
+    clocks.run(1);
+    clocks.mono += DAY_MS;
+    clocks.time.reset();
+    expect(clocks.lead(60)).toBe(0);
+  });
+
+  it("is a jump if the previous leader skipped it and failed to record that", () => {
+    clocks.time.received(clocks.today);
+    clocks.skews = { n1: DAY_MS, n2: DAY_MS, n3: DAY_MS };
+    clocks.time.received(clocks.today + DAY_MS);
+    expect(clocks.lead(1)).toBe(1);
+  });
+
+  it("is a jump if the clocks skip it while no node leads", () => {
+    clocks.run(1);
+    clocks.time.reset();
+    clocks.skews = { n1: DAY_MS, n2: DAY_MS, n3: DAY_MS };
+    expect(clocks.lead(1)).toBe(1);
   });
 });

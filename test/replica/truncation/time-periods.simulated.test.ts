@@ -235,6 +235,25 @@ describe("a record of a quiet log with retention.ms=100s", () => {
     expect(seconds).toBeLessThanOrEqual(limit);
   });
 
+  it("keeps its age in a rolling restart after the clocks were set back", async () => {
+    const cluster = await new SmallCluster(28, { retentionMs: 100_000, segmentMs: 5000 }).start();
+    jump(cluster, -65_000);
+    await cluster.until("a period starts", () => periods(cluster) === 1, 15_000);
+    const seconds = await lifetime(cluster, 80_000, async (round) => {
+      if (round > 0) return;
+      const leader = cluster.host((await cluster.leader()).nodeId);
+      for (const host of cluster.simulation.hosts.filter((one) => one !== leader)) {
+        cluster.simulation.kill(host);
+        await cluster.restarted(host);
+        await cluster.simulation.runFor(1000);
+      }
+      await elect(cluster, round);
+    });
+    expect(seconds).toBeGreaterThanOrEqual(100);
+    expect(seconds).toBeLessThanOrEqual(103);
+    expect(periods(cluster)).toBe(1);
+  });
+
   it("does not age by a jump that a stalled disk has yet to record", async () => {
     const cluster = new SmallCluster(26, { retentionMs: 100_000 }, { nodes: 1 });
     await cluster.restarted(cluster.host("n1"));

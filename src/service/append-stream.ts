@@ -196,10 +196,9 @@ class AppendStream {
     let recordCount: number;
     let expect: Expectation | undefined;
     try {
-      expect = expectationOf(append);
+      expect = expectationOf(this.#context, append);
       recordCount = checkBatch(batch, claimed, sequence);
       checkHeaders?.(batch, this.#call.rights);
-      this.#checkPartitions(append.expectPartitions);
     } catch (thrown) {
       if (!isOwnError(thrown)) throw thrown;
       // An invalid batch will never be written, so the stream can continue with later appends.
@@ -222,17 +221,6 @@ class AppendStream {
       log.unexpected(thrown);
       settle(copyError(visibleError(thrown), { outcome: "unknown" }));
     }
-  }
-
-  /** A new partition may have the key of a condition, which would then be wrongly true here. */
-  #checkPartitions(expected: number | undefined): void {
-    if (expected === undefined) return;
-    const { log, node } = this.#context;
-    if (!node.knowsLog(partitionName(partitionOf(log.name).topic, expected))) return;
-    throw new LogError(
-      "UNAVAILABLE",
-      "the topic has new partitions, so the condition was not checked: repeat the append",
-    );
   }
 
   #answer(append: WaitingAppend, result: AppendAck | LogError): void {

@@ -1,7 +1,7 @@
 import { LogError } from "../common/errors.ts";
 import { unconfirmedLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG } from "../common/log-id.ts";
-import { namesOnePartition, partitionName } from "../common/partition-name.ts";
+import { namesOnePartition, partitionName, partitionOf } from "../common/partition-name.ts";
 import type { Consistency } from "../replica/reads/read-api.ts";
 import type { ServiceContext } from "./context.ts";
 
@@ -31,6 +31,20 @@ export async function learnPartitions({ log, node }: LogOnNode): Promise<void> {
   await node.catalogue.list("linearizable").catch((thrown: unknown) => {
     throw unconfirmedLog(log.name, LogError.from(thrown));
   });
+}
+
+/**
+ * Returns the error for a condition whose key was looked for in `expected` partitions, if the topic
+ * may have more. A new partition may have the key, and the condition would be wrongly true here.
+ */
+export function missedPartitions({ log, node }: LogOnNode, expected: number): LogError | undefined {
+  const hasMore = node.knowsLog(partitionName(partitionOf(log.name).topic, expected));
+  if (!hasMore && !node.lacksLogs) return undefined;
+  return new LogError(
+    "UNAVAILABLE",
+    `the topic ${hasMore ? "has" : "may have"} new partitions, so the condition was not checked: ` +
+      "repeat the append",
+  );
 }
 
 function isFirstPartition({ name }: LogOnNode["log"]): boolean {

@@ -113,8 +113,11 @@ export class KeyConditions {
   async #find(append: PendingAppend, key: Uint8Array): Promise<ClientContext> {
     const timeoutMs = Math.max(0, append.deadlineMs - this.#context.clock.nowMs());
     const signal = this.#host.writers.first.session.closing;
-    const found = await conditionPartition(this.#context, key, { signal, timeoutMs });
-    append.expectPartitions &&= this.#context.binding.partitions;
+    const { found, partitions } = await conditionPartition(this.#context, key, {
+      signal,
+      timeoutMs,
+    });
+    append.expectPartitions &&= partitions;
     return found;
   }
 

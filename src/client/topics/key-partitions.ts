@@ -1,7 +1,14 @@
 // This file asks all partitions of a topic for a key. `common/key-location.ts` judges the answers.
 import { partitionForCondition } from "../../common/key-location.ts";
+import { within } from "../../common/scope.ts";
 import type { GetResponse } from "../../wire/messages/log-messages.ts";
-import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
+import { fenceOlderConditions, mayBeExtended } from "../../wire/records/condition-fence.ts";
+import {
+  callCluster,
+  type CallOptions,
+  type ClientContext,
+  openScope,
+} from "../connection/calls.ts";
 import { Topic } from "./topic.ts";
 
 /**
@@ -35,18 +42,49 @@ export async function keyRecords(
 }
 
 /**
- * Returns the partition to which an append with a condition on this key must go. That needs the
- * right to read, unless the name means only one partition.
+ * Returns the partition to which an append with a condition on this key must go, and the number of
+ * partitions that were asked. That needs the right to read, unless the name means only one.
  * @throws LogError INVALID_ARGUMENT if the key is in several partitions
  */
 export async function conditionPartition(
   context: ClientContext,
   key: string | Uint8Array,
-  options?: CallOptions,
-): Promise<ClientContext> {
+  options: CallOptions = {},
+): Promise<{ readonly found: ClientContext; readonly partitions: number }> {
   const topic = Topic.of(context);
-  if ((await topic.resolved(options)).length === 1) return context;
+  if ((await topic.resolved(options)).length === 1) return { found: context, partitions: 1 };
 
-  const records = await keyRecords(context, key, options);
-  return topic.known[partitionForCondition(context.binding.name, key, records)] as ClientContext;
+  for (;;) {
+    const { known } = topic;
+    const last = known.at(-1) as ClientContext;
+    if (mayBeExtended(context.binding.id, last.binding.id)) await fenceOnce(known, options);
+    const records = await keyRecords(context, key, options);
+    if (records.length > known.length) continue;
+
+    const found = known[partitionForCondition(context.binding.name, key, records)] as ClientContext;
+    return { found, partitions: known.length };
+  }
+}
+
+/** The fence of each handle, by the last partition that it covers. */
+const fences = new WeakMap<ClientContext, Promise<void>>();
+
+/** Concurrent calls share a fence. If the call that began it gives up, the next one begins anew. */
+async function fenceOnce(known: readonly ClientContext[], options: CallOptions): Promise<void> {
+  const last = known.at(-1) as ClientContext;
+  using scope = openScope(last, options);
+  for (let shared = fences.get(last); shared !== undefined; shared = fences.get(last)) {
+    try {
+      return await within(scope.signal, shared);
+    } catch (thrown) {
+      if (scope.signal.aborted) throw thrown;
+    }
+  }
+
+  const fence = fenceOlderConditions(known, (partition, request) =>
+    callCluster(partition, "change", "Append", request, options),
+  );
+  fences.set(last, fence);
+  fence.catch(() => fences.delete(last));
+  await fence;
 }

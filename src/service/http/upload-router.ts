@@ -1,6 +1,6 @@
 import { randomInt } from "node:crypto";
 import { SINCE_VERSION } from "../../common/cluster-version.ts";
-import { invalid } from "../../common/errors.ts";
+import { copyError, invalid } from "../../common/errors.ts";
 import { partitionForCondition } from "../../common/key-location.ts";
 import { nameTaken } from "../../common/log-errors.ts";
 import { partitionForKey } from "../../common/partitioner.ts";
@@ -10,7 +10,9 @@ import {
   progressOver,
   type TopicProgress,
 } from "../../common/producer-routing.ts";
+import { visibleError } from "../../wire/call-network.ts";
 import type { OpenNameRequest } from "../../wire/messages/log-messages.ts";
+import { fenceOlderConditions, mayBeExtended } from "../../wire/records/condition-fence.ts";
 import type { NewRecord } from "../../wire/records/record-batch.ts";
 import type { ServiceContext } from "../context.ts";
 import { getKey } from "../keys.ts";
@@ -20,6 +22,9 @@ import type { Relay } from "./relay.ts";
 import type { HttpPartition, HttpTopic } from "./topic.ts";
 
 type Key = NewRecord["key"];
+
+/** The last partition of each topic for which this node has fenced the older conditions. */
+const fenced = new WeakSet<ServiceContext["log"]>();
 
 /** A named producer that appends to several partitions. */
 interface TopicName {
@@ -33,6 +38,8 @@ interface TopicName {
  * itself, so a repeat must go where its first copy went, also after the topic was extended.
  */
 export class UploadRouter {
+  /** The number of partitions in which the key of a condition was looked for. */
+  expectPartitions: number | undefined;
   /** The writers that the request has needed so far, by the place of their partition. */
   readonly #writers = new Map<number, PartitionWriter>();
   readonly #topic: HttpTopic;
@@ -124,11 +131,13 @@ export class UploadRouter {
    */
   async locate(key: Buffer, signal: () => AbortSignal): Promise<void> {
     const topic = this.#topic;
+    if (topic.isWhole) this.expectPartitions = topic.partitions.length;
     if (topic.partitions.length === 1) return;
     this.#conditionKey = key;
     this.#home = await this.#partitionOfFirstCopy(key);
     if (this.#home !== undefined) return;
 
+    await this.#fenceOnce();
     const request = { key, consistency: "CONSISTENCY_LINEARIZABLE" } as const;
     const newestIn = (partition: HttpPartition) =>
       topic.at(partition, () => getKey(topic.contextOf(partition), request, signal()));
@@ -177,6 +186,20 @@ export class UploadRouter {
     const { context, partitions } = this.#topic;
     const healthy = partitions.filter(({ id }) => context.node.find(id)?.healthy === true);
     return healthy.length === 0 ? 0 : (healthy[randomInt(healthy.length)]?.number ?? 0);
+  }
+
+  async #fenceOnce(): Promise<void> {
+    const topic = this.#topic;
+    const { log } = topic.contextOf(topic.partitions.at(-1) as HttpPartition);
+    if (fenced.has(log) || !mayBeExtended(topic.context.log.id, log.id)) return;
+    try {
+      await fenceOlderConditions(topic.partitions, (partition, request) =>
+        topic.at(partition, () => this.#writer(partition.number).relay.call("Append", request)),
+      );
+    } catch (thrown) {
+      throw copyError(visibleError(thrown), { outcome: "failed" });
+    }
+    fenced.add(log);
   }
 
   /** Returns where an earlier attempt was written, because its key may have moved since. */

@@ -446,7 +446,8 @@ export class Upload {
     [this.#waiting.records, this.#waiting.bytes] = [0, 0];
     this.#router.spreadAgain();
 
-    const fields = { ...this.#condition, traceparent: this.#traceparent };
+    const { expectPartitions } = this.#router;
+    const fields = { ...this.#condition, expectPartitions, traceparent: this.#traceparent };
     const failures: { readonly writer: PartitionWriter; readonly thrown: unknown }[] = [];
     const sendTo = (writer: PartitionWriter) =>
       writer.send(fields, this.#isLarge).catch((thrown) => void failures.push({ writer, thrown }));

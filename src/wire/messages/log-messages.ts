@@ -81,6 +81,11 @@ export interface AppendRequest {
   readonly expectLastKeyOffset?: number | undefined;
   /** Append only if the first record's key has no record, or is deleted. */
   readonly expectNoKey?: boolean | undefined;
+  /**
+   * The number of partitions in which the caller has looked for the key of its condition. If the
+   * topic may have more, the append fails with UNAVAILABLE.
+   */
+  readonly expectPartitions?: number | undefined;
 }
 
 export interface AppendResponse {
@@ -127,10 +132,7 @@ export interface StreamedAppend {
   readonly expectNextOffset?: number | undefined;
   readonly expectLastKeyOffset?: number | undefined;
   readonly expectNoKey?: boolean | undefined;
-  /**
-   * The number of partitions in which the producer has looked for the key of its condition. If the
-   * topic has more, the append fails with UNAVAILABLE, and the stream goes on.
-   */
+  /** This has the same meaning as in AppendRequest. */
   readonly expectPartitions?: number | undefined;
 }
 

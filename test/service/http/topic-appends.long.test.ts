@@ -1,3 +1,5 @@
+import { once } from "node:events";
+import { request } from "node:http";
 import { describe, expect, it } from "vitest";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { eventually } from "../../support/until.ts";
@@ -67,6 +69,26 @@ describe("An append to a topic", () => {
     expect(await put(topic, "next-offset=0")).toMatchObject(needsOne);
     expect(await put(`${topic}@2`, "next-offset=0")).toMatchObject({ status: 200 });
     expect(await put(topic, "last-key-offset=0")).toMatchObject({ status: 400, records: 0 });
+  });
+
+  it.each([1, 2])("creates a key once while the topic grows from %i partitions", async (count) => {
+    const topic = await create(count, { keyIndex: true });
+    const query = `?key=${MOVING_KEY}&expect-last-key-offset=none`;
+
+    for (const [at, node] of cluster().nodes.entries()) {
+      // The node has chosen the partitions when it asks for the body.
+      const headers = { expect: "100-continue" };
+      const slow = request(urlOf(topic, query, node), { method: "POST", headers });
+      const answered = once(slow, "response");
+      await once(slow, "continue");
+      await extend(topic, 3 + at);
+      const quick = await post(urlOf(topic, query, node), "quick\n");
+      expect(quick).toMatchObject({ status: at === 0 ? 200 : 412 });
+      slow.end("slow\n");
+      const [answer] = await answered;
+      expect(answer.resume().statusCode).toBe(503);
+    }
+    expect(await read(urlOf(topic))).toMatchObject([{ value: "quick" }]);
   });
 });
 

@@ -20,6 +20,7 @@ import type {
 } from "../wire/messages/log-messages.ts";
 import type { Received } from "../wire/method.ts";
 import type { QueuedCall } from "../wire/ports/call-queue.ts";
+import { notChecked } from "../wire/records/condition-fence.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import { checkBatch, expectationOf } from "./append.ts";
 import type { ServiceContext } from "./context.ts";
@@ -199,6 +200,7 @@ class AppendStream {
       expect = expectationOf(this.#context, append);
       recordCount = checkBatch(batch, claimed, sequence);
       checkHeaders?.(batch, this.#call.rights);
+      this.#refuseOutdated(append.expectPartitions);
     } catch (thrown) {
       if (!isOwnError(thrown)) throw thrown;
       // An invalid batch will never be written, so the stream can continue with later appends.
@@ -221,6 +223,14 @@ class AppendStream {
       log.unexpected(thrown);
       settle(copyError(visibleError(thrown), { outcome: "unknown" }));
     }
+  }
+
+  /**
+   * The leader checks again when it decides the condition, but a refusal then ends the stream. This
+   * one does not, because its answer reports the partitions, and the producer gives the append up.
+   */
+  #refuseOutdated(expected: number | undefined): void {
+    if (expected !== undefined && expected < this.#openPartitions()) throw notChecked("has");
   }
 
   #answer(append: WaitingAppend, result: AppendAck | LogError): void {
@@ -301,13 +311,19 @@ class AppendStream {
 
   /** A producer learns of an extension from these answers, so it never has to ask. */
   #withNewPartitions(message: AppendStreamResponse): AppendStreamResponse {
+    const told = this.#partitions;
+    this.#partitions = this.#openPartitions();
+    return this.#partitions > told ? { ...message, partitions: this.#partitions } : message;
+  }
+
+  #openPartitions(): number {
     const { log, node } = this.#context;
-    if (isDefaultLog(log)) return message;
+    if (isDefaultLog(log)) return 1;
 
     const { topic } = partitionOf(log.name);
-    const told = this.#partitions;
-    while (node.named(partitionName(topic, this.#partitions)) !== undefined) this.#partitions++;
-    return this.#partitions > told ? { ...message, partitions: this.#partitions } : message;
+    let count = this.#partitions;
+    while (node.named(partitionName(topic, count)) !== undefined) count++;
+    return count;
   }
 
   /**

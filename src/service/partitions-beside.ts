@@ -3,6 +3,7 @@ import { unconfirmedLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG } from "../common/log-id.ts";
 import { namesOnePartition, partitionName, partitionOf } from "../common/partition-name.ts";
 import type { Consistency } from "../replica/reads/read-api.ts";
+import { notChecked } from "../wire/records/condition-fence.ts";
 import type { ServiceContext } from "./context.ts";
 
 type LogOnNode = Pick<ServiceContext, "log" | "node">;
@@ -39,12 +40,8 @@ export async function learnPartitions({ log, node }: LogOnNode): Promise<void> {
  */
 export function missedPartitions({ log, node }: LogOnNode, expected: number): LogError | undefined {
   const hasMore = node.knowsLog(partitionName(partitionOf(log.name).topic, expected));
-  if (!hasMore && !node.lacksLogs) return undefined;
-  return new LogError(
-    "UNAVAILABLE",
-    `the topic ${hasMore ? "has" : "may have"} new partitions, so the condition was not checked: ` +
-      "repeat the append",
-  );
+  if (hasMore) return notChecked("has");
+  return node.lacksLogs ? notChecked("may have") : undefined;
 }
 
 function isFirstPartition({ name }: LogOnNode["log"]): boolean {

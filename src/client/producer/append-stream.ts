@@ -14,6 +14,7 @@ import type {
   OpenProducer,
   ProducerOpened,
 } from "../../wire/messages/log-messages.ts";
+import { notChecked } from "../../wire/records/condition-fence.ts";
 import {
   type AppendBuffer,
   markWritten,
@@ -302,7 +303,9 @@ export class AppendStream {
     markWritten(batch, false);
     const isOutdated = (batch.appends[0]?.expectPartitions ?? Infinity) < this.#partitions;
     // After another retryable failure, the batch stays in the buffer, and the node ends the stream.
-    if (isFinal(error) || isOutdated) this.#buffer.reject(batch, error);
+    if (isFinal(error)) this.#buffer.reject(batch, error);
+    // The node's error may be PRODUCER_FENCED, if the batch waited behind another outdated one.
+    else if (isOutdated) this.#buffer.reject(batch, notChecked("has"));
   }
 
   #end(reason: LogError): void {

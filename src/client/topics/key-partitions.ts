@@ -66,25 +66,37 @@ export async function conditionPartition(
   }
 }
 
-/** The fence of each handle, by the last partition that it covers. */
-const fences = new WeakMap<ClientContext, Promise<void>>();
+interface Fence {
+  /** Tells a topic from an earlier one of the same name. */
+  readonly firstId: string | undefined;
+  readonly partitions: number;
+  readonly done: Promise<void>;
+}
+
+/** The latest fences of each client, by the name of their topic. A client is known by `closing`. */
+const fences = new WeakMap<AbortSignal, Map<string, Fence>>();
 
 /** Concurrent calls share a fence. If the call that began it gives up, the next one begins anew. */
 async function fenceOnce(known: readonly ClientContext[], options: CallOptions): Promise<void> {
-  const last = known.at(-1) as ClientContext;
-  using scope = openScope(last, options);
-  for (let shared = fences.get(last); shared !== undefined; shared = fences.get(last)) {
+  const first = known[0] as ClientContext;
+  const { id: firstId, name } = first.binding;
+  const ofClient = fences.getOrInsertComputed(first.closing, () => new Map());
+  using scope = openScope(first, options);
+  for (let shared = ofClient.get(name); shared !== undefined; shared = ofClient.get(name)) {
+    if (shared.firstId !== firstId || shared.partitions < known.length) break;
     try {
-      return await within(scope.signal, shared);
+      return await within(scope.signal, shared.done);
     } catch (thrown) {
       if (scope.signal.aborted) throw thrown;
     }
   }
 
-  const fence = fenceOlderConditions(known, (partition, request) =>
+  const done = fenceOlderConditions(known, (partition, request) =>
     callCluster(partition, "change", "Append", request, options),
   );
-  fences.set(last, fence);
-  fence.catch(() => fences.delete(last));
-  await fence;
+  ofClient.set(name, { firstId, partitions: known.length, done });
+  done.catch(() => {
+    if (ofClient.get(name)?.done === done) ofClient.delete(name);
+  });
+  await done;
 }

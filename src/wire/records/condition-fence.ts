@@ -19,6 +19,14 @@ const PROBE: AppendRequest = {
   expectNextOffset: MAX_RECEIVED_NUMBER,
 };
 
+/** Returns the error for a condition whose key was not looked for in all partitions. */
+export function notChecked(has: "has" | "may have"): LogError {
+  return new LogError(
+    "UNAVAILABLE",
+    `the topic ${has} new partitions, so the condition was not checked: repeat the append`,
+  );
+}
+
 /** The partitions that a topic is created with share the random part of their ids. */
 export function mayBeExtended(first: LogId | undefined, last: LogId | undefined): boolean {
   return first === undefined || last === undefined || tokenOf(first) !== tokenOf(last);

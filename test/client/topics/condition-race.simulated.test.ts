@@ -102,6 +102,17 @@ describe("A condition on a key", () => {
     expect(acks.map(({ offset }) => offset)).toEqual([2, 3, 4, 5]);
   });
 
+  it("needs no leader of the default log", async () => {
+    const { cluster, early, late, run } = await started();
+    await run(late.logs.create("other"));
+    await run(late.logs.delete("other"));
+    await cluster.simulation.runFor(1000);
+    cluster.simulation.network.drops = () => true;
+    await cluster.simulation.runFor(5000);
+
+    expect(await run(create(early, "value"))).toBe("created");
+  });
+
   it("that has missed an extension fails alone, and later appends go on", async () => {
     const { early, extend, run } = await started();
     const producer = early.producer();
@@ -128,5 +139,88 @@ describe("A condition on a key", () => {
       expect(new Set(outcomes)).toEqual(new Set(["created"]));
     }
     expect(append).toHaveBeenCalledTimes(2);
+  });
+
+  it("probes once for all handles of a client, and again after the next extension", async () => {
+    const { extend, late, proposals, run } = await started();
+    using append = vi.spyOn(proposals, "append");
+    for (const count of [2, 3]) {
+      await extend(count);
+      append.mockClear();
+      const keys = keysOf(20).map((key) => `${count}-${key}`);
+      for (const key of keys.filter((one) => partitionForKey(one, count) === 1)) {
+        expect(await run(create(late.log("rides"), "", key))).toBe("created");
+      }
+      expect(append).toHaveBeenCalledTimes(2);
+    }
+  });
+
+  it("holds if the leader changes during the probes", async () => {
+    const { client, cluster, early, extend, late, proposals, run } = await started();
+    const { nodeId: next } = await cluster.leader();
+    proposals.pause();
+    const old = create(early, "old");
+    await cluster.until("the append waits", () => proposals.pending === 1);
+    await extend(2);
+    const fresh = create(late.log("rides"), "new");
+    await cluster.until("the probe waits", () => proposals.pending === 2);
+    await run(client.log("rides@0").admin.transferLeadership(next));
+
+    expect(await run(Promise.all([old, fresh]))).toEqual(["UNAVAILABLE", "created"]);
+  });
+});
+
+describe("Pipelined conditions on keys", () => {
+  it("all fail as UNAVAILABLE if they have missed an extension", async () => {
+    const { early, extend, run } = await started();
+    const producer = early.producer();
+    await run(producer.append("plain"));
+    await extend(2);
+
+    const appends = keysOf(4).map((key) => producer.append({ key, value: "" }, { ifOffset: null }));
+    const codes = appends.map((append) => append.catch(({ code }) => code));
+    expect(await run(Promise.all(codes))).toEqual(Array(4).fill("UNAVAILABLE"));
+    await run(producer.append("later"));
+  });
+
+  it("all fail as UNAVAILABLE if the extension finds them in the leader's queue", async () => {
+    const { cluster, early, extend, proposals, run } = await started();
+    const producer = early.producer();
+    await run(producer.append("plain"));
+    proposals.pause();
+    const appends = keysOf(4).map((key) => producer.append({ key, value: "" }, { ifOffset: null }));
+    const codes = appends.map((append) => append.catch(({ code }) => code));
+    await cluster.until("the appends wait", () => proposals.pending === 4);
+    await extend(2);
+    proposals.resume();
+
+    expect(await run(Promise.all(codes))).toEqual(Array(4).fill("UNAVAILABLE"));
+    await run(producer.append("later"));
+  });
+
+  it("of a named producer only wait while their leader learns of another log", async () => {
+    const { cluster, early, late, leader, run } = await started();
+    const { network } = cluster.simulation;
+    const producer = early.producer({ name: "importer" });
+    await run(producer.append("plain"));
+    network.drops = ({ to }) => to === leader;
+    await run(late.logs.create("other"));
+    await run(producer.append("plain"));
+
+    const appends = keysOf(4).map((key) => producer.append({ key, value: "" }, { ifOffset: null }));
+    const settled = Promise.all(appends.map((one) => one.then(({ offset }) => offset, String)));
+    await cluster.simulation.runFor(500);
+    network.drops = () => false;
+    expect(await run(settled)).toEqual([3, 4, 5, 6]);
+  });
+});
+
+describe("A write without a condition", () => {
+  it("sends no probes to an extended topic", async () => {
+    const { extend, late, proposals, run } = await started();
+    await extend(2);
+    using append = vi.spyOn(proposals, "append");
+    await run(late.log("rides").view({ codec: codecs.text }).put(KEY, "plain"));
+    expect(append).not.toHaveBeenCalled();
   });
 });

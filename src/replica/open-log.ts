@@ -7,6 +7,7 @@ import { ReadCounter, type StartReads } from "../storage/recovery/read-counter.t
 import type { LogListener } from "../storage/types.ts";
 import { originOf, type RestoredState, restoreState } from "./checkpoints/checkpoints.ts";
 import type { LogContext } from "./log-context.ts";
+import type { PeerValidation } from "./peers/peer-validation.ts";
 import { fetchStartCheckpoint } from "./repair/checkpoint-repair.ts";
 
 export interface RecoveredLog {
@@ -24,11 +25,12 @@ export interface RecoveredLog {
 export async function recoverReplica(
   context: LogContext,
   directory: LogDirectory,
-  isAlone: boolean,
+  validation: PeerValidation,
   listener: LogListener,
   corruptFileFound: () => void,
 ): Promise<RecoveredLog> {
   const { options, fileSystem } = context;
+  const { isAlone } = validation.marks;
   const counter = new ReadCounter();
   const log = await directory.openLog(listener, counter);
   const notes: string[] = [];
@@ -51,7 +53,9 @@ export async function recoverReplica(
     corruptionFound: corruptFileFound,
   });
 
-  if (!isAlone) await fetchStartCheckpoint({ ...context, directory, log });
+  if (!isAlone) {
+    await fetchStartCheckpoint({ ...context, directory, log }, (ends) => validation.describe(ends));
+  }
   const restored = await restoreState(log, checkpoints, originOf(identity.current));
   const reads = counter.stop(log.segments());
   return { log, compacted, restored, reads, notes: [...directory.notes, ...notes] };

@@ -37,7 +37,7 @@ export async function openReplica<Built extends Replica>(
 
   const events = new LogEvents(node);
   const repairFile = () => events.replica?.fileRepair.repairIfCorrupt();
-  const recovered = await recoverReplica(node, directory, marks.isAlone, events, repairFile);
+  const recovered = await recoverReplica(node, directory, validation, events, repairFile);
   const { log, restored } = recovered;
   const { state } = restored;
   traceCorrupt(node.tracer, log.corrupt);

@@ -71,6 +71,7 @@ export class PeerValidation {
   readonly #acceptedBy = new Map<NodeId, string | undefined>();
   readonly #keyIds: PeerIdentity["keyIds"];
   #hasStateMachine: boolean;
+  #endsBeforeRecovery: LogEnds | undefined;
 
   /** @param announced what the features of this node tell its peers */
   constructor(
@@ -136,12 +137,18 @@ export class PeerValidation {
       compared: this.marks.hasComparedWith(peer),
       members: members.toIntroduce(),
       committedConfiguration: this.#events.committedConfiguration(),
-      ends: this.#events.ends(),
+      ends: this.#events.ends() ?? this.#endsBeforeRecovery,
       isStarting: this.#events.isStarting(),
       clientAddress: members.clientAddress(self),
       isMember: this.marks.ownDiskIsVoter,
       lostPercent: Math.round(100 * budgets.processor.lostShare),
     };
+  }
+
+  /** Tells the peers how far the log reaches, although its recovery still waits for them. */
+  describe(ends: LogEnds): void {
+    this.#endsBeforeRecovery = ends;
+    this.handshakes.askAll();
   }
 
   /** Returns the standing of a process in the cluster, according to the local log. */

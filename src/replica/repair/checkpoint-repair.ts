@@ -1,5 +1,6 @@
 import { LogIndex, type NodeId } from "../../common/brand.ts";
 import { sleep } from "../../common/scope.ts";
+import type { LogEnds } from "../../raft/index.ts";
 import type { LogDirectory } from "../../storage/log-directory.ts";
 import type { WriteAheadLog } from "../../storage/log/write-ahead-log.ts";
 import { newestInLog } from "../../storage/recovery/recover-log.ts";
@@ -53,8 +54,12 @@ export async function repairCheckpoint(context: Context, peer: NodeId): Promise<
 /**
  * Fetches a checkpoint if the log has no intact one to start from. If no peer has one that fits,
  * the start then fails and names what is lost.
+ * @param describe tells the peers how far the log reaches, so that their election need not wait
  */
-export async function fetchStartCheckpoint(context: Context): Promise<void> {
+export async function fetchStartCheckpoint(
+  context: Context,
+  describe: (ends: LogEnds) => void,
+): Promise<void> {
   const { directory, log, members, scheduler, stopped } = context;
   if (log.start.last.index === 0) return;
   if ((await newestInLog(directory.checkpoints, log)) !== undefined) return;
@@ -70,10 +75,18 @@ export async function fetchStartCheckpoint(context: Context): Promise<void> {
       }
     }
 
+    // The term of a corrupt entry proves nothing.
+    if (round === 1 && log.corrupt.length === 0) describe(endsOf(log));
     if (round < START_ROUNDS) {
       await sleep(scheduler, START_PAUSE_MS, stopped).catch(() => undefined);
     }
   }
+}
+
+function endsOf(log: WriteAheadLog): LogEnds {
+  const index = log.knownCommit;
+  const term = termAt(log.terms(), index);
+  return { last: log.tail.last, committed: term === undefined ? log.start.last : { index, term } };
 }
 
 /** A checkpoint follows from the log alone, and equal chains mean equal logs up to that point. */

@@ -98,7 +98,7 @@ export interface Handshake {
   readonly members?: readonly MemberAddress[] | undefined;
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
-  /** How far the sender's log reaches. Undefined while the sender is reading it at its start. */
+  /** How far the sender's log reaches. Undefined until the sender has read it. */
   readonly ends?: LogEnds | undefined;
   /** True while the sender is still recovering any of its logs. */
   readonly isStarting?: boolean | undefined;

@@ -121,7 +121,11 @@ export class FirstElection {
 
     const hold = this.#hold(elector.core.ends.last);
     if (hold?.cause === "starting") this.#longerSinceMs = undefined;
-    if (hold?.cause === "longer") this.#longerSinceMs ??= this.#context.clock.nowMs();
+    if (hold?.cause === "longer") {
+      // A node that is still starting may have described a log in which it cannot campaign yet.
+      if (this.#peers.starts.isAwaited(hold.peer)) this.#longerSinceMs = undefined;
+      else this.#longerSinceMs ??= this.#context.clock.nowMs();
+    }
 
     if (this.#hasHadLeader && hold === undefined) this.stop();
     else if (!this.#hasHadLeader && hold !== undefined) this.#reviewSoon(hold);

@@ -31,29 +31,38 @@ function agentFor({ tls }: PeerTarget): Agent {
   return new TlsAgent({ keepAlive: true, maxCachedSessions: 0, secureContext });
 }
 
-async function post(agent: Agent, url: string, body: string): Promise<Answer> {
+/** Sends a POST if there is a body, and otherwise a GET. */
+async function send(agent: Agent, url: string, body?: string): Promise<Answer> {
+  const method = body === undefined ? "GET" : "POST";
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
-    request(url, { method: "POST", agent }, resolve).on("error", reject).end(body);
+    request(url, { method, agent }, resolve).on("error", reject).end(body);
   });
   return { status: response.statusCode, body: await text(response) };
 }
 
 async function isEtcdLeader(agent: Agent, origin: string): Promise<boolean> {
-  const { body } = await post(agent, `${origin}/v3/maintenance/status`, "{}");
+  const { body } = await send(agent, `${origin}/v3/maintenance/status`, "{}");
   const status = JSON.parse(body) as { leader?: string; header: { member_id: string } };
   return status.leader === status.header.member_id;
+}
+
+async function isBalsaLeader(agent: Agent, origin: string): Promise<boolean> {
+  const { body } = await send(agent, `${origin}/metrics`);
+  return /^balsa_raft_is_leader\S* 1$/m.test(body);
 }
 
 export async function openHttpAppender(target: PeerTarget): Promise<HttpAppender> {
   const agent = agentFor(target);
   const isEtcd = target.client === "etcd";
   const [path, record] = isEtcd ? ["/v3/kv/put", ETCD_PUT] : ["/records?key=key", RECORD];
+  const isLeader = isEtcd ? isEtcdLeader : isBalsaLeader;
 
   const url = await whenReady(async () => {
     for (const address of target.addresses) {
       const origin = `${target.tls === undefined ? "http" : "https"}://${address}`;
-      if (isEtcd && !(await isEtcdLeader(agent, origin))) continue;
-      if ((await post(agent, origin + path, record)).status === 200) return origin + path;
+      // The followers of both systems take appends too, and pass them on.
+      if (!(await isLeader(agent, origin))) continue;
+      if ((await send(agent, origin + path, record)).status === 200) return origin + path;
     }
     throw new Error(`no node of ${target.client} takes an append over HTTP`);
   });
@@ -61,7 +70,7 @@ export async function openHttpAppender(target: PeerTarget): Promise<HttpAppender
   let refusals = 0;
   const append = async (): Promise<void> => {
     for (; ; refusals++) {
-      const { status, body } = await post(agent, url, record);
+      const { status, body } = await send(agent, url, record);
       if (status === 200) return;
       if (status !== 429) throw new Error(`${url} answered ${status}: ${body}`);
     }

@@ -116,7 +116,7 @@ export interface WireMeeting {
   readonly lostPercent?: number | undefined;
   /** The index of the newest configuration that the sender knows to be committed. */
   readonly committedConfiguration?: number | undefined;
-  /** How far the sender's log reaches. It is absent until the sender has recovered the log. */
+  /** How far the sender's log reaches. It is absent until the sender has read the log. */
   readonly ends: WireLogEnds | null;
   /** True while the sender is still recovering any of its logs. */
   readonly isStarting: boolean;

@@ -76,7 +76,7 @@ interface Fence {
 /** The latest fences of each client, by the name of their topic. A client is known by `closing`. */
 const fences = new WeakMap<AbortSignal, Map<string, Fence>>();
 
-/** Concurrent calls share a fence. If the call that began it gives up, the next one begins anew. */
+/** Concurrent calls share a fence. If the call that began it gives up, the next starts over. */
 async function fenceOnce(known: readonly ClientContext[], options: CallOptions): Promise<void> {
   const first = known[0] as ClientContext;
   const { id: firstId, name } = first.binding;

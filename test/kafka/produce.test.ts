@@ -142,7 +142,7 @@ describe("An idempotent producer", () => {
     expect(await values()).toEqual(["a"]);
   });
 
-  it("gets a timeout for a batch that is older than all those which the log remembers", async () => {
+  it("gets a timeout for a batch that is older than the last five", async () => {
     const { send } = await started();
     const batches = [0, 1, 2, 3, 4, 5].map((sequence) => batchOf(["x"], from(sequence)));
     await send(...batches);

@@ -36,6 +36,8 @@ const MAX_PAUSE_MS = 250;
 
 /** A claim has this prefix until its process listens on it. */
 const HIDDEN_PREFIX = `${CLAIM_PREFIX}new.`;
+/** In a linked folder, this comes before the name of a claim, so that listings ignore it. */
+const IGNORED_PREFIX = ".#";
 
 /** The longest socket path on macOS and the BSDs, minus a slash and the name of a claim. */
 const MAX_SOCKET_BASE_BYTES = 103 - 40;
@@ -47,12 +49,17 @@ const NO_SOCKETS: ReadonlySet<string> = new Set([
 
 interface HeldPlace extends Place {
   readonly folder: HeldFolder;
+  /** What comes before the name of each claim in this folder. */
+  readonly prefix: string;
 }
 
 /** The lock of a directory, which keeps that directory open. */
 interface FolderLock extends DirectoryLock {
   readonly folder: HeldFolder;
 }
+
+/** The functions that withdraw the claims in linked folders, by the inode of the folder. */
+type LinkedClaims = Map<string, () => Promise<void>>;
 
 export interface LockOptions {
   /** How long to wait while the directory is in use. Default: 0. */
@@ -92,7 +99,9 @@ export async function lockFolder(
   const pause = new DoublingDelay(POLL_MS, MAX_PAUSE_MS);
   for (;;) {
     try {
-      return await folder.reach(directory, (at) => takeLock({ folder, directory, at }, isAlone));
+      return await folder.reach(directory, (at) =>
+        takeLock({ folder, directory, at, prefix: "" }, isAlone),
+      );
     } catch (error) {
       if (!(error instanceof InUseError) || performance.now() >= endMs) throw error;
     }
@@ -104,12 +113,18 @@ export async function lockFolder(
 async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLock> {
   const withdraw = await claim(place);
   const claimed = withdraw !== undefined;
-  const giveBack = withdraw ?? (await takeAbstractSocket(place));
+  const giveBackOwn = withdraw ?? (await takeAbstractSocket(place));
+  const linked: LinkedClaims = new Map();
+  // Whoever gets the directory next must find its folders free.
+  const giveBack = async (): Promise<void> => {
+    for (const withdrawLinked of linked.values()) await withdrawLinked();
+    await giveBackOwn();
+  };
 
   try {
     const holder = await readHolder(place);
     if (holder !== undefined) await refuseIfHeld(place, holder, { claimed, isAlone });
-    await takeLinkedFolders(place);
+    await takeLinkedFolders(place, (name) => claimLinked(place, name, linked));
     await writeHolder(place, claimed);
   } catch (error) {
     await giveBack();
@@ -120,6 +135,33 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
     await removeOwn(place, LOCK_FILE);
     await giveBack();
   });
+}
+
+/**
+ * Claims a folder that another directory may lead to. A folder that cannot take a claim goes
+ * without one, because a node must start on a full disk and beside a broken log.
+ * @throws InUseError
+ */
+async function claimLinked(place: Place, name: string, claims: LinkedClaims): Promise<void> {
+  const directory = path.join(place.at, name);
+  const folder = await HeldFolder.open(directory).catch(() => undefined);
+  if (folder === undefined) return;
+
+  let withdraw: (() => Promise<void>) | undefined;
+  try {
+    // Two names in one directory may lead to the same folder.
+    if (claims.has(folder.handle.inode)) return;
+    withdraw = await claim({ folder, directory, at: directory, prefix: IGNORED_PREFIX });
+  } catch (error) {
+    if (!(error instanceof InUseError)) return;
+    const fix = "give each data directory a folder of its own";
+    throw inUse(path.join(place.directory, name), undefined, fix);
+  } finally {
+    if (withdraw === undefined) await folder.close();
+  }
+
+  if (withdraw === undefined) return;
+  claims.set(folder.handle.inode, () => withdraw().then(() => folder.close()));
 }
 
 /** Throws unless the process that `LOCK` names has ended, or uses only files of its own. */
@@ -183,7 +225,7 @@ async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefine
     await refuseIfClaimed(place, socketBase);
 
     const random = randomBytes(8).toString("hex");
-    let name = `${HIDDEN_PREFIX}${random}`;
+    let name = `${place.prefix}${HIDDEN_PREFIX}${random}`;
     const server = await listen(place.directory, path.join(socketBase, name));
     if (server === undefined) return undefined;
 
@@ -217,9 +259,9 @@ async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefine
  * Gives up early, without a claim. The winner waits until all other claims are withdrawn, so it
  * might never go on if many waiting processes kept making new ones.
  */
-async function refuseIfClaimed(place: Place, socketBase: string): Promise<void> {
+async function refuseIfClaimed(place: HeldPlace, socketBase: string): Promise<void> {
   for (const other of await claimsIn(place)) {
-    if (other.startsWith(HIDDEN_PREFIX)) continue;
+    if (other.includes(HIDDEN_PREFIX)) continue;
     const isAlive = (await connectError(path.join(socketBase, other))) === undefined;
     if (isAlive) throw await claimedBy(place, other);
   }
@@ -262,11 +304,11 @@ async function shortPathTo({
 }
 
 /** Renames a claim to a number above all other claims, so that later processes withdraw at once. */
-async function makeVisible(place: Place, hidden: string, random: string): Promise<string> {
+async function makeVisible(place: HeldPlace, hidden: string, random: string): Promise<string> {
   const { at, directory } = place;
-  const numbers = (await claimsIn(place)).map((name) => Number(name.split(".")[1]) || 0);
+  const numbers = (await claimsIn(place)).map((name) => Number(name.split(".").at(-2)) || 0);
   const number = String(Math.max(0, ...numbers) + 1).padStart(10, "0");
-  const name = `${CLAIM_PREFIX}${number}.${random}`;
+  const name = `${place.prefix}${CLAIM_PREFIX}${number}.${random}`;
 
   try {
     await fs.rename(path.join(at, hidden), path.join(at, name));
@@ -301,9 +343,11 @@ async function outlastOthers(place: HeldPlace, socketBase: string, name: string)
 }
 
 /** Returns the claims, the smallest first. */
-async function claimsIn({ at, directory }: Place): Promise<readonly string[]> {
+async function claimsIn({ at, directory, prefix }: HeldPlace): Promise<readonly string[]> {
   const names = await failing("list", directory, fs.readdir(at));
-  return names.filter(isClaim).toSorted();
+  return names
+    .filter((name) => name.startsWith(prefix) && isClaim(name.slice(prefix.length)))
+    .toSorted();
 }
 
 /**

@@ -37,9 +37,13 @@ type MountPoints = ReadonlyMap<string, readonly string[]>;
 
 /**
  * Makes a directory the owner of the folders that it links to.
+ * @param claim keeps out a running process whose directory this one cannot see
  * @throws FatalError("config") if another directory may write the same files.
  */
-export async function takeLinkedFolders(place: Place): Promise<void> {
+export async function takeLinkedFolders(
+  place: Place,
+  claim: (folder: string) => Promise<void>,
+): Promise<void> {
   const links = await linksIn(place);
   const [file] = links.files;
   if (file !== undefined) throw sharedFile(place, file);
@@ -49,6 +53,7 @@ export async function takeLinkedFolders(place: Place): Promise<void> {
     const owner = await otherOwnerOf(place, folder);
     if (owner !== undefined) throw sharedFolder(place, folder, owner);
   }
+  for (const folder of folders) await claim(folder);
   for (const folder of folders) await markAsOwn(place.at, folder);
 }
 

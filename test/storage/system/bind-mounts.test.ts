@@ -1,9 +1,10 @@
-import { execFile, spawnSync } from "node:child_process";
+import { execFile, spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { LINK_OWNER_FILE } from "../../../src/storage/disk/layout.ts";
 import { markDataDirectory } from "../../../src/storage/system/shared-files.ts";
 
@@ -22,6 +23,15 @@ const MOUNT_AND_LOCK = `
     console.log(await released.then(() => "locked", String));
   }`;
 
+/** This script keeps the lock until its process is killed. */
+const MOUNT_AND_HOLD = `
+  import { execFileSync } from "node:child_process";
+  import { lockDirectory } from ${JSON.stringify(LOCK)};
+  const { mounts, directory } = JSON.parse(process.argv[1]);
+  for (const mount of mounts) execFileSync("mount", ["--bind", ...mount]);
+  console.log(await lockDirectory(directory).then(() => "locked", String));
+  process.stdin.resume();`;
+
 const NAMED = "logs/1-0123456789abcdef";
 
 let root: string;
@@ -37,6 +47,27 @@ async function tryLocks(mounts: readonly Mount[], ...directories: string[]): Pro
   const words = [process.execPath, ...script, JSON.stringify({ mounts, directories })];
   const { stdout } = await promisify(execFile)("unshare", [...OWN_MOUNTS, ...words]);
   return stdout.trimEnd().split("\n");
+}
+
+/** Locks a directory as a container does, which sees it at `volume` and has `disk` as `name`. */
+async function holdInContainer(directory: string, name: string) {
+  const volume = join(root, "volume");
+  fs.mkdirSync(volume, { recursive: true });
+  const mounts: Mount[] = [
+    [directory, volume],
+    [disk, join(volume, name)],
+  ];
+  const script = ["--input-type=module", "-e", MOUNT_AND_HOLD];
+  const words = [process.execPath, ...script, JSON.stringify({ mounts, directory: volume })];
+  const child = spawn("unshare", [...OWN_MOUNTS, ...words], { stdio: ["pipe", "pipe", "inherit"] });
+
+  const ended = once(child, "exit");
+  const kill = async (): Promise<void> => {
+    child.kill("SIGKILL");
+    await ended;
+  };
+  onTestFinished(kill);
+  return { result: String(await once(child.stdout, "data")).trimEnd(), kill };
 }
 
 function sharedWith(directory: string, name: string): unknown {
@@ -80,6 +111,25 @@ describe.runIf(canUnshare)("A bind mount on the same device", () => {
     const results = await tryLocks([[join(original, "log"), join(copy, "log")]], copy, original);
 
     expect(results).toEqual(["locked", sharedWith(copy, "log")]);
+  });
+
+  it.each(["log", "logs", NAMED])("keeps out a second container with the same %s", async (name) => {
+    for (const one of [original, copy]) fs.rmSync(join(one, LINK_OWNER_FILE));
+
+    const first = await holdInContainer(original, name);
+    const second = await holdInContainer(copy, name);
+
+    expect(first.result).toBe("locked");
+    expect(second.result).toContain(`${join(root, "volume", name)} is in use`);
+  });
+
+  it("lets in a container whose earlier process was killed", async () => {
+    fs.rmSync(join(original, LINK_OWNER_FILE));
+    await (await holdInContainer(original, "log")).kill();
+    const left = fs.readdirSync(disk);
+
+    expect((await holdInContainer(original, "log")).result).toBe("locked");
+    expect(fs.readdirSync(disk)).toHaveLength(left.length);
   });
 
   it("lets a directory mount a folder of its own, and be reached through a mount", async () => {

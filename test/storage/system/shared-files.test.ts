@@ -154,6 +154,22 @@ describe("A directory with a linked log", () => {
     expect(await nodeFileSystem.list(join(original, "log"))).not.toContain(LINK_OWNER_FILE);
   });
 
+  it("hides its socket on the other disk, and removes it with the lock", async () => {
+    const lock = await lockDirectory(original);
+    const listed = await nodeFileSystem.list(join(original, "log"));
+    await lock.release();
+
+    const segments = [SEALED, ACTIVE].map((name) => basename(name));
+    expect(listed?.toSorted()).toEqual(segments);
+    expect(fs.readdirSync(join(root, "disk")).toSorted()).toEqual([LINK_OWNER_FILE, ...segments]);
+  });
+
+  it("is locked if another of its folders leads to the same place", async () => {
+    fs.symlinkSync(join(root, "disk"), join(original, "keys"));
+
+    expect(await tryLock(original)).toBe("locked");
+  });
+
   it("is locked if the other disk has no room for the mark", async () => {
     fs.mkdirSync(join(root, "disk", LINK_OWNER_FILE));
 

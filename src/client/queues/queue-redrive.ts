@@ -181,6 +181,8 @@ class Redrive {
    * write the same dead letter twice.
    */
   readonly #seen = new Set<string>();
+  /** How many records of each log this call has not read, which includes the deleted ones. */
+  readonly #unread = new Map<DeadLetterLog, number>();
   #skipped = 0;
   /** True once a letter may have been appended to the source. */
   #hasSent = false;
@@ -318,12 +320,15 @@ class Redrive {
   #unsent(log: DeadLetterLog, letters: readonly LogRecord[]): readonly LogRecord[] {
     if (!log.isRestored && this.#options.from !== undefined) return letters;
 
-    const unsent = letters.filter((letter) => !log.ofDeleted.some((by) => hasPassed(by, letter)));
+    const [certain, uncertain] = this.#hasLivingRival(log)
+      ? [[], [...log.ofDeleted, ...log.ofUncertain]]
+      : [log.ofDeleted, log.ofUncertain];
+    const unsent = letters.filter((letter) => !certain.some((by) => hasPassed(by, letter)));
     if (unsent.length < letters.length && !log.isRestored) throw this.#maybeSentError(log);
 
     // Only the caller can know whether the letters that were sent from that log are these.
     // A log that was restored twice has two originals, and the hint must skip the letters of both.
-    const passed = log.ofUncertain
+    const passed = uncertain
       .toSorted((one, other) => other.next - one.next)
       .find((by) => unsent.some((letter) => hasPassed(by, letter)));
     if (passed !== undefined && this.#options.from === undefined) {
@@ -332,6 +337,19 @@ class Redrive {
 
     this.#skipped += letters.length - unsent.length;
     return unsent;
+  }
+
+  /**
+   * Whether this log may have letters of an original that still exists. A log is read before its
+   * copies, so that is ruled out if this call has read every record of the older logs.
+   */
+  #hasLivingRival(log: DeadLetterLog): boolean {
+    const topicOf = ({ context }: DeadLetterLog) => partitionOf(context.binding.name).topic;
+    for (const [older, unread] of this.#unread) {
+      if (older === log) break;
+      if (unread > 0 && topicOf(older) !== topicOf(log)) return true;
+    }
+    return false;
   }
 
   async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
@@ -407,11 +425,9 @@ class Redrive {
   }
 
   /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
-  async *#letters(
-    { context, formerEnd }: DeadLetterLog,
-    first: number,
-    to: number,
-  ): AsyncGenerator<LogRecord[]> {
+  async *#letters(log: DeadLetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
+    const { context, formerEnd } = log;
+    let unread = this.#unread.getOrInsert(log, log.end);
     const { signal, timeoutMs } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
@@ -425,6 +441,8 @@ class Redrive {
         if (timeoutMs) step.limit(context.scheduler, timeoutMs);
         const { done, value } = await within(step.signal, batches.next());
         if (done === true) break;
+        unread -= value.length;
+        this.#unread.set(log, unread);
         yield value.filter((record) => this.#isFirstLetter(record, formerEnd));
       }
     } finally {

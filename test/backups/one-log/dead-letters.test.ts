@@ -178,6 +178,20 @@ describe("a redrive after a restore of the log of dead letters", () => {
     expect(await shop.values("jobs")).toBe("aabbcc");
   });
 
+  it("skips the sent letters beside a new log that the workers use", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "b");
+    await shop.operator.backUp();
+    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
+    await shop.cluster.create("dead");
+    await shop.fail("jobs", "c");
+    await shop.operator.restore("dead", "old");
+
+    const told = await shop.redrive("jobs", { deadLetters: "old" });
+    expect(told).toMatchObject({ redriven: 2, skipped: 1 });
+  });
+
   it("remembers the new log although it had no letter to send", async () => {
     const shop = await Shop.withLetters("a");
     await shop.redrive("jobs");
@@ -213,6 +227,42 @@ describe("a redrive from a copy of a log of dead letters that still exists", () 
 
     await shop.redrive("jobs", { deadLetters: "kept" });
     expect(await shop.values("jobs")).toBe("aabb");
+  });
+});
+
+describe("a redrive after the deletion of an unrelated log of dead letters", () => {
+  const askedForFrom = { code: "INVALID_ARGUMENT", hint: expect.stringContaining("--from") };
+
+  /** The letter `a` was sent from a log that is now deleted, and `b` in `later` was not sent. */
+  async function withUnsentLetter(): Promise<Shop> {
+    const shop = await Shop.withLetters("a");
+    await shop.cluster.create("later");
+    shop.deadLetters = "later";
+    await shop.fail("jobs", "b");
+    await shop.interruptRedrive(1);
+    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
+    return shop;
+  }
+
+  it.each(["later", "copy"])("asks about a trimmed log's copy if workers use %s", async (used) => {
+    const shop = await withUnsentLetter();
+    await shop.operator.copy("later", "copy");
+    await shop.run((client) => client.log("later").admin.trim(1));
+    shop.deadLetters = used;
+    await shop.fail("jobs", "c");
+
+    await expect(shop.redrive("jobs", { deadLetters: "copy" })).rejects.toMatchObject(askedForFrom);
+    await shop.redrive("jobs", { deadLetters: "copy", from: "start" });
+    expect(await shop.values("jobs")).toBe(used === "copy" ? "abacbc" : "abaccb");
+  });
+
+  it("sends a letter once if the original of a copy still has it", async () => {
+    const shop = await withUnsentLetter();
+    await shop.operator.copy("later", "copy");
+
+    await expect(shop.redrive("jobs", { deadLetters: "copy" })).rejects.toMatchObject(askedForFrom);
+    await shop.redrive("jobs", { deadLetters: "copy", from: "start" });
+    expect(await shop.values("jobs")).toBe("abab");
   });
 });
 

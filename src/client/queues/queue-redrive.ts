@@ -77,6 +77,7 @@ export interface RedriveResult {
 
 /** A log of dead letters. The letters from offset `first` up to `end` are still to be sent. */
 interface DeadLetterLog {
+  readonly id: string;
   readonly context: ClientContext;
   readonly first: number;
   readonly end: number;
@@ -88,6 +89,8 @@ interface DeadLetterLog {
   readonly earlier: WireName | undefined;
   /** True if a caller has said that this log takes the place of the deleted ones. */
   readonly isRestored: boolean;
+  /** True if the source has the producer of `markName` for this log. */
+  readonly isMarked: boolean;
   /** True if `from` concerns only these letters, and none of another partition. */
   readonly isAlone: boolean;
   /** The producer of the only deleted log that can be its original, until this log has progress. */
@@ -249,11 +252,12 @@ class Redrive {
       producerIn(names, redriveName(id, this.#name, partition));
     const deletedLogs = missing.map((id) => deletedLogOf(id, this.#name, names));
 
+    const isMarked = (id: string) => producerIn(names, markName(id, this.#name)) !== undefined;
     // The call that names a restored log opens its producer, so that later calls need no name. It
     // may have been interrupted, so one partition stands for its topic.
     const wasNamed = ({ id, name }: LogRef): boolean => {
       const earlier = progressOf(id, partitionOf(name).partition);
-      return earlier !== undefined && (earlier.next === 0 || !used.includes(id));
+      return earlier !== undefined && ((earlier.next === 0 && isMarked(id)) || !used.includes(id));
     };
     const namedEarlier = missing.length > 0 ? logs.filter(wasNamed).map(({ id }) => id) : [];
     const restored = [...named, ...withSiblings(namedEarlier, logs)];
@@ -284,6 +288,8 @@ class Redrive {
         !progressOf(one, partition) && !isOtherPartition(one, partition, partitions, deletedLogs);
       const areSeveral = deleted.length > 1 || missing.some(isRival);
       const others = {
+        id,
+        isMarked: isMarked(id),
         isAlone: this.#isWhole && partitions === 1,
         ofDeleted: areSeveral ? [] : deleted,
         ofUncertain: progressIn([
@@ -383,9 +389,19 @@ class Redrive {
       }
     }
 
-    const isUnknown = log.isRestored && log.earlier === undefined && sourceMs === undefined;
-    if (isUnknown && this.#options.dryRun !== true) await askSourceMs();
+    const isUnknown = log.isRestored && !log.earlier?.next && sourceMs === undefined;
+    if (isUnknown && this.#options.dryRun !== true) {
+      if (log.earlier === undefined) await askSourceMs();
+      if (!log.isMarked) await this.#mark(log);
+    }
     return count;
+  }
+
+  async #mark({ id }: DeadLetterLog): Promise<void> {
+    const options = { name: markName(id, this.#name) };
+    await using mark = new LogProducer<Uint8Array>(this.#source, options, "redriveQueue()");
+    using scope = openScope(this.#source, this.#call);
+    await within(scope.signal, mark.lastSequence);
   }
 
   /**
@@ -577,6 +593,14 @@ function isOtherPartition(
     if (distance !== 0 && own >= partitions) return false;
     return sibling.partition === undefined ? own > partition : own >= 0 && own !== partition;
   });
+}
+
+/**
+ * Names the producer which records that a caller has named the log `id` as a restored one. The
+ * log's own producer does not prove that, because an interrupted call can leave it empty too.
+ */
+function markName(id: string, queue: string): string {
+  return `redrive-named-${hashOfParts([id, queue])}`;
 }
 
 function producerIn({ names }: NamesResponse, name: string): WireName | undefined {

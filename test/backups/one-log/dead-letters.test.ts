@@ -264,6 +264,17 @@ describe("a redrive after the deletion of an unrelated log of dead letters", () 
     await shop.redrive("jobs", { deadLetters: "copy", from: "start" });
     expect(await shop.values("jobs")).toBe("abab");
   });
+
+  it("does not take a log for a restored one because a call was interrupted in it", async () => {
+    const shop = await withUnsentLetter();
+    const [later] = await partitionsIn(shop.cluster, "later");
+    const name = redriveName(later.id, "mail");
+    await shop.run((client) => client.log("jobs").producer({ name }).lastSequence);
+
+    await expect(shop.redrive("jobs")).rejects.toMatchObject(askedForFrom);
+    await shop.redrive("jobs", { from: "start" });
+    expect(await shop.values("jobs")).toBe("abab");
+  });
 });
 
 describe("a redrive from a log of dead letters that was deleted and created again", () => {

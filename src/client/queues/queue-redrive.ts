@@ -91,7 +91,7 @@ interface DeadLetterLog {
   readonly isRestored: boolean;
   /** True if the source has the producer of `markName` for this log. */
   readonly isMarked: boolean;
-  /** True if `from` concerns only these letters, and none of another partition. */
+  /** True if `from` concerns only these letters, and none of another partition or log. */
   readonly isAlone: boolean;
   /** The producer of the only deleted log that can be its original, until this log has progress. */
   readonly ofDeleted: readonly WireName[];
@@ -305,7 +305,13 @@ class Redrive {
     if (isNewestMissing && totals.deadLetters > 0 && !found.some((log) => log.isRestored)) {
       throw this.#missingError();
     }
-    return { logs: found, missingLogs: missing.length };
+
+    const unfinished = found.filter(({ first, end }) => first < end);
+    const isAlone = (log: DeadLetterLog) => log.isAlone && unfinished.every((one) => one === log);
+    return {
+      logs: found.map((log) => ({ ...log, isAlone: isAlone(log) })),
+      missingLogs: missing.length,
+    };
   }
 
   async #skipOld(log: DeadLetterLog): Promise<void> {

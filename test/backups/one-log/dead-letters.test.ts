@@ -275,6 +275,19 @@ describe("a redrive after the deletion of an unrelated log of dead letters", () 
     await shop.redrive("jobs", { from: "start" });
     expect(await shop.values("jobs")).toBe("abab");
   });
+
+  it("advises no offset that would skip the unsent letters of another log", async () => {
+    const shop = await withUnsentLetter();
+    await shop.operator.copy("later", "copy");
+    await shop.run((client) => client.log("later").admin.trim(1));
+    await shop.cluster.create("newest");
+    shop.deadLetters = "newest";
+    await shop.fail("jobs", "c");
+
+    await expect(shop.redrive("jobs", { deadLetters: "copy" })).rejects.toMatchObject({
+      hint: expect.stringContaining("--dead-letters=copy --from start"),
+    });
+  });
 });
 
 describe("a redrive from a log of dead letters that was deleted and created again", () => {

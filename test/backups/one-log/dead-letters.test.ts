@@ -192,6 +192,17 @@ describe("a redrive after a restore of the log of dead letters", () => {
     expect(told).toMatchObject({ redriven: 2, skipped: 1 });
   });
 
+  it("skips the sent letters of a log that was named earlier, also with `from`", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.restoreLetters();
+    await shop.redrive("jobs", { deadLetters: "dead" });
+    await shop.fail("jobs", "b");
+
+    await shop.redrive("jobs", { from: { timestamp: 0 } });
+    expect(await shop.values("jobs")).toBe("aabb");
+  });
+
   it("remembers the new log although it had no letter to send", async () => {
     const shop = await Shop.withLetters("a");
     await shop.redrive("jobs");

@@ -332,7 +332,8 @@ class Redrive {
   #unsent(log: DeadLetterLog, letters: readonly LogRecord[]): readonly LogRecord[] {
     if (!log.isRestored && this.#options.from !== undefined) return letters;
 
-    const [certain, uncertain] = this.#hasLivingRival(log)
+    const hasRival = this.#hasLivingRival(log);
+    const [certain, uncertain] = hasRival
       ? [[], [...log.ofDeleted, ...log.ofUncertain]]
       : [log.ofDeleted, log.ofUncertain];
     const unsent = letters.filter((letter) => !certain.some((by) => hasPassed(by, letter)));
@@ -340,11 +341,13 @@ class Redrive {
 
     // Only the caller can know whether the letters that were sent from that log are these.
     // A log that was restored twice has two originals, and the hint must skip the letters of both.
+    // But beside a rival, the larger of two offsets may be that of an unrelated log.
     const passed = uncertain
-      .toSorted((one, other) => other.next - one.next)
-      .find((by) => unsent.some((letter) => hasPassed(by, letter)));
-    if (passed !== undefined && this.#options.from === undefined) {
-      throw this.#passedError(log, passed);
+      .filter((by) => unsent.some((letter) => hasPassed(by, letter)))
+      .map(({ next }) => next);
+    if (passed.length > 0 && this.#options.from === undefined) {
+      const isAmbiguous = !log.isAlone || (hasRival && new Set(passed).size > 1);
+      throw this.#passedError(log, isAmbiguous ? undefined : Math.max(...passed));
     }
 
     this.#skipped += letters.length - unsent.length;
@@ -510,16 +513,17 @@ class Redrive {
     return errorAbout(this.#context.binding.nameInHints, error);
   }
 
-  #passedError({ context, isAlone }: DeadLetterLog, { next }: WireName): LogError {
+  #passedError({ context }: DeadLetterLog, next: number | undefined): LogError {
     const { name } = context.binding;
     const message = `${name} has dead letters that may have been sent back from its original`;
     const { topic } = partitionOf(name);
     const queue = nameInCommand(this.#name);
     const from = (start: number | string): string =>
       `\`balsa queue redrive ${queue} --dead-letters=${topic} --from ${start}\``;
-    const hint = isAlone
-      ? `${from(next)} skips them; an earlier --from sends them`
-      : `${from("start")} sends them, perhaps a second time`;
+    const hint =
+      next === undefined
+        ? `${from("start")} sends them, perhaps a second time`
+        : `${from(next)} skips them; an earlier --from sends them`;
     const error = new LogError("INVALID_ARGUMENT", message, { hint });
     return errorAbout(this.#context.binding.nameInHints, error);
   }

@@ -162,6 +162,27 @@ describe("a redrive after a restore of the log of dead letters", () => {
     expect(await shop.values("jobs")).toBe("abba");
   });
 
+  it("advises no offset from the progress in a log that stood in for the deleted one", async () => {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "b");
+    await shop.operator.backUp();
+    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
+    await shop.cluster.create("dead");
+    await shop.fail("jobs", "c");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "d");
+    await shop.run((client) => client.log("dead").admin.trim(1));
+    await shop.operator.restore("dead", "old");
+
+    // The first call sends the last letter of the stand-in. Its progress then passes the unsent b.
+    for (let call = 0; call < 2; call++) {
+      await expect(shop.redrive("jobs", { deadLetters: "old" })).rejects.toMatchObject({
+        hint: expect.stringContaining("--dead-letters=old --from start"),
+      });
+    }
+  });
+
   it("advises an offset that skips all sent letters after a second restore", async () => {
     const shop = await Shop.withLetters("a");
     await shop.redrive("jobs");

@@ -6,7 +6,13 @@ import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DoublingDelay } from "../../common/doubling-delay.ts";
 import { InUseError } from "../../common/errors.ts";
-import { codeOf, type DirectoryLock, directoryLock, ioError } from "../disk/file-system.ts";
+import {
+  codeOf,
+  type DirectoryLock,
+  directoryLock,
+  ioError,
+  isAbsent,
+} from "../disk/file-system.ts";
 import { CLAIM_PREFIX, isClaim, join, LOCK_FILE } from "../disk/layout.ts";
 import { HeldFolder, inodeIn } from "./held-folder.ts";
 import { explainedError, failing } from "./io-error.ts";
@@ -36,8 +42,11 @@ const MAX_PAUSE_MS = 250;
 
 /** A claim has this prefix until its process listens on it. */
 const HIDDEN_PREFIX = `${CLAIM_PREFIX}new.`;
-/** In a linked folder, this comes before the name of a claim, so that listings ignore it. */
-const IGNORED_PREFIX = ".#";
+/**
+ * The claims of a linked folder lie in this folder inside it. Every release ignores its name, and
+ * the sockets keep the name `LOCK.*`, which programs skip when they copy a data directory.
+ */
+const CLAIMS_FOLDER = ".#lock";
 
 /** The longest socket path on macOS and the BSDs, minus a slash and the name of a claim. */
 const MAX_SOCKET_BASE_BYTES = 103 - 40;
@@ -49,8 +58,6 @@ const NO_SOCKETS: ReadonlySet<string> = new Set([
 
 interface HeldPlace extends Place {
   readonly folder: HeldFolder;
-  /** What comes before the name of each claim in this folder. */
-  readonly prefix: string;
 }
 
 /** The lock of a directory, which keeps that directory open. */
@@ -99,9 +106,7 @@ export async function lockFolder(
   const pause = new DoublingDelay(POLL_MS, MAX_PAUSE_MS);
   for (;;) {
     try {
-      return await folder.reach(directory, (at) =>
-        takeLock({ folder, directory, at, prefix: "" }, isAlone),
-      );
+      return await folder.reach(directory, (at) => takeLock({ folder, directory, at }, isAlone));
     } catch (error) {
       if (!(error instanceof InUseError) || performance.now() >= endMs) throw error;
     }
@@ -143,25 +148,36 @@ async function takeLock(place: HeldPlace, isAlone: boolean): Promise<DirectoryLo
  * @throws InUseError
  */
 async function claimLinked(place: Place, name: string, claims: LinkedClaims): Promise<void> {
-  const directory = path.join(place.at, name);
-  const folder = await HeldFolder.open(directory).catch(() => undefined);
+  const directory = path.join(place.at, name, CLAIMS_FOLDER);
+  const refusal = (): InUseError => {
+    const fix = "give each data directory a folder of its own";
+    return inUse(path.join(place.directory, name), undefined, fix);
+  };
+
+  const code = await fs.mkdir(directory, { mode: 0o700 }).then(() => undefined, codeOf);
+  if (code !== undefined && code !== "EEXIST") return;
+  // A process that leaves removes the folder if it is empty. So if it vanishes, there is a rival.
+  const folder = await HeldFolder.open(directory).catch((error: unknown) => {
+    if (isAbsent(error)) throw refusal();
+  });
   if (folder === undefined) return;
+  const leave = async (): Promise<void> => {
+    await folder.close();
+    await fs.rmdir(directory).catch(() => undefined);
+  };
 
   let withdraw: (() => Promise<void>) | undefined;
   try {
     // Two names in one directory may lead to the same folder.
     if (claims.has(folder.handle.inode)) return;
-    withdraw = await claim({ folder, directory, at: directory, prefix: IGNORED_PREFIX });
+    withdraw = await claim({ folder, directory, at: directory });
   } catch (error) {
-    if (!(error instanceof InUseError)) return;
-    const fix = "give each data directory a folder of its own";
-    throw inUse(path.join(place.directory, name), undefined, fix);
+    if (error instanceof InUseError || (await folder.isMoved().catch(() => false))) throw refusal();
   } finally {
-    if (withdraw === undefined) await folder.close();
+    if (withdraw === undefined) await leave();
   }
 
-  if (withdraw === undefined) return;
-  claims.set(folder.handle.inode, () => withdraw().then(() => folder.close()));
+  if (withdraw !== undefined) claims.set(folder.handle.inode, () => withdraw().then(leave));
 }
 
 /** Throws unless the process that `LOCK` names has ended, or uses only files of its own. */
@@ -225,7 +241,7 @@ async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefine
     await refuseIfClaimed(place, socketBase);
 
     const random = randomBytes(8).toString("hex");
-    let name = `${place.prefix}${HIDDEN_PREFIX}${random}`;
+    let name = `${HIDDEN_PREFIX}${random}`;
     const server = await listen(place.directory, path.join(socketBase, name));
     if (server === undefined) return undefined;
 
@@ -259,9 +275,9 @@ async function claim(place: HeldPlace): Promise<(() => Promise<void>) | undefine
  * Gives up early, without a claim. The winner waits until all other claims are withdrawn, so it
  * might never go on if many waiting processes kept making new ones.
  */
-async function refuseIfClaimed(place: HeldPlace, socketBase: string): Promise<void> {
+async function refuseIfClaimed(place: Place, socketBase: string): Promise<void> {
   for (const other of await claimsIn(place)) {
-    if (other.includes(HIDDEN_PREFIX)) continue;
+    if (other.startsWith(HIDDEN_PREFIX)) continue;
     const isAlive = (await connectError(path.join(socketBase, other))) === undefined;
     if (isAlive) throw await claimedBy(place, other);
   }
@@ -304,11 +320,11 @@ async function shortPathTo({
 }
 
 /** Renames a claim to a number above all other claims, so that later processes withdraw at once. */
-async function makeVisible(place: HeldPlace, hidden: string, random: string): Promise<string> {
+async function makeVisible(place: Place, hidden: string, random: string): Promise<string> {
   const { at, directory } = place;
-  const numbers = (await claimsIn(place)).map((name) => Number(name.split(".").at(-2)) || 0);
+  const numbers = (await claimsIn(place)).map((name) => Number(name.split(".")[1]) || 0);
   const number = String(Math.max(0, ...numbers) + 1).padStart(10, "0");
-  const name = `${place.prefix}${CLAIM_PREFIX}${number}.${random}`;
+  const name = `${CLAIM_PREFIX}${number}.${random}`;
 
   try {
     await fs.rename(path.join(at, hidden), path.join(at, name));
@@ -343,11 +359,9 @@ async function outlastOthers(place: HeldPlace, socketBase: string, name: string)
 }
 
 /** Returns the claims, the smallest first. */
-async function claimsIn({ at, directory, prefix }: HeldPlace): Promise<readonly string[]> {
+async function claimsIn({ at, directory }: Place): Promise<readonly string[]> {
   const names = await failing("list", directory, fs.readdir(at));
-  return names
-    .filter((name) => name.startsWith(prefix) && isClaim(name.slice(prefix.length)))
-    .toSorted();
+  return names.filter(isClaim).toSorted();
 }
 
 /**

@@ -126,10 +126,10 @@ describe.runIf(canUnshare)("A bind mount on the same device", () => {
   it("lets in a container whose earlier process was killed", async () => {
     fs.rmSync(join(original, LINK_OWNER_FILE));
     await (await holdInContainer(original, "log")).kill();
-    const left = fs.readdirSync(disk);
+    const left = fs.readdirSync(disk, { recursive: true });
 
     expect((await holdInContainer(original, "log")).result).toBe("locked");
-    expect(fs.readdirSync(disk)).toHaveLength(left.length);
+    expect(fs.readdirSync(disk, { recursive: true })).toHaveLength(left.length);
   });
 
   it("lets a directory mount a folder of its own, and be reached through a mount", async () => {

@@ -209,6 +209,19 @@ it("opens an owner that has linked its log since its last run, but not its copy"
   expect((await owner.offsets()).highWatermark).toBe(0);
 });
 
+it("lets fs.cp copy an open directory with a linked log, if it skips LOCK.*", async () => {
+  fs.rmSync(original, { recursive: true });
+  await (await open(original)).close();
+  moveToDisk(original, "log");
+  await using _owner = await open(original);
+
+  const filter = (path: string) => !basename(path).startsWith("LOCK.");
+  await fs.promises.cp(original, copy, { recursive: true, dereference: true, filter });
+
+  await using copied = await open(copy);
+  expect((await copied.offsets()).highWatermark).toBe(0);
+});
+
 it("refuses the original of a copy with hard links, until that copy is deleted", async () => {
   makeCopy();
   for (const name of WRITTEN) share(name, fs.linkSync);

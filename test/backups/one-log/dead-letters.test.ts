@@ -38,6 +38,18 @@ class Shop {
     return shop;
   }
 
+  /** The backup has the sent letter `a` and the unsent `b`. A new log of that name has `c`. */
+  static async withStandIn(): Promise<Shop> {
+    const shop = await Shop.withLetters("a");
+    await shop.redrive("jobs");
+    await shop.fail("jobs", "b");
+    await shop.operator.backUp();
+    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
+    await shop.cluster.create("dead");
+    await shop.fail("jobs", "c");
+    return shop;
+  }
+
   /** Runs a program with a client of its own, which has not looked up any name yet. */
   run<T>(program: (client: Client, host: ClientProcess) => Promise<T>): Promise<T> {
     const host = this.cluster.program();
@@ -163,13 +175,7 @@ describe("a redrive after a restore of the log of dead letters", () => {
   });
 
   it("advises no offset from the progress in a log that stood in for the deleted one", async () => {
-    const shop = await Shop.withLetters("a");
-    await shop.redrive("jobs");
-    await shop.fail("jobs", "b");
-    await shop.operator.backUp();
-    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
-    await shop.cluster.create("dead");
-    await shop.fail("jobs", "c");
+    const shop = await Shop.withStandIn();
     await shop.redrive("jobs");
     await shop.fail("jobs", "d");
     await shop.run((client) => client.log("dead").admin.trim(1));
@@ -200,13 +206,7 @@ describe("a redrive after a restore of the log of dead letters", () => {
   });
 
   it("skips the sent letters beside a new log that the workers use", async () => {
-    const shop = await Shop.withLetters("a");
-    await shop.redrive("jobs");
-    await shop.fail("jobs", "b");
-    await shop.operator.backUp();
-    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
-    await shop.cluster.create("dead");
-    await shop.fail("jobs", "c");
+    const shop = await Shop.withStandIn();
     await shop.operator.restore("dead", "old");
 
     const told = await shop.redrive("jobs", { deadLetters: "old" });

@@ -43,7 +43,7 @@ const MAX_PAUSE_MS = 250;
 /** A claim has this prefix until its process listens on it. */
 const HIDDEN_PREFIX = `${CLAIM_PREFIX}new.`;
 /**
- * The claims of a linked folder lie in this folder inside it. Every release ignores its name, and
+ * The claims of a linked folder lie in this folder inside it. A log ignores such names, and
  * the sockets keep the name `LOCK.*`, which programs skip when they copy a data directory.
  */
 const CLAIMS_FOLDER = ".#lock";

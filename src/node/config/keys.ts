@@ -133,7 +133,7 @@ const DEFINITIONS: Readonly<Record<string, Omit<ConfigKey, "key">>> = {
   "access.file": {
     flag: "access-file",
     kind: "file",
-    fallbackNote: "only the client admin may do these; without TLS, everybody may",
+    fallbackNote: "only the client admin; without TLS, everybody",
     describe: "Who may read, append and administer; read again when it changes",
   },
   "encryption.key.file": {

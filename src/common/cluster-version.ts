@@ -47,7 +47,7 @@
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
  */
-export const CLUSTER_VERSION = 15;
+export const CLUSTER_VERSION = 16;
 
 /**
  * The oldest version at which a log accepts appends. A leader first raises an older log to it, and

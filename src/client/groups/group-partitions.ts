@@ -6,6 +6,8 @@ import { Topic } from "../topics/topic.ts";
 /** One partition that a group reads, and the place of its position. */
 export interface GroupPartition extends PositionPlace {
   readonly source: ClientContext;
+  /** The group's log, as the program has named it. */
+  readonly own: ClientContext;
 }
 
 /** The partitions that a group reads, by their index in {@link topic}. */
@@ -27,7 +29,7 @@ export class GroupPartitions {
   }
 
   get first(): GroupPartition {
-    return { home: this.#own, name: this.#name, source: this.sourceAt(0) };
+    return { home: this.#own, name: this.#name, source: this.sourceAt(0), own: this.#own };
   }
 
   sourceAt(index: number): ClientContext {
@@ -36,14 +38,14 @@ export class GroupPartitions {
 
   async at(index: number, signal: AbortSignal): Promise<GroupPartition> {
     const source = this.sourceAt(index);
-    if (this.#readsOwnLog) return { home: source, name: this.#name, source };
+    if (this.#readsOwnLog) return { home: source, name: this.#name, source, own: this.#own };
 
     const has = async (...query: Parameters<typeof positionIn>) =>
       (await positionIn(...query)) !== undefined;
     const place =
       this.#places.get(index) ??
       (await placeOfPosition(this.#own, this.#name, source, index, has, { signal }));
-    return { ...this.#places.getOrInsert(index, place), source };
+    return { ...this.#places.getOrInsert(index, place), source, own: this.#own };
   }
 
   /** Returns the position that the log has for a partition, if any. */

@@ -55,6 +55,7 @@ import { startOffset } from "../reading/positions.ts";
 import { TailIterator } from "../reading/tail.ts";
 import { keyFilter } from "../reading/read-options.ts";
 import { abandonedCallError, isFinal, isTransient, Retries } from "../connection/retries.ts";
+import { checkKeysOfResults } from "../topics/result-keys.ts";
 
 const COMMIT_EVERY_MS = 1000;
 
@@ -411,10 +412,11 @@ export class LogGroup<V> {
   ): Promise<AppendAck[]> {
     // A caller in plain JavaScript may omit the options.
     const { codec, commit: records, ...options } = { ...given };
-    const { clock, mistakes } = this.#context;
+    const { binding, clock, mistakes } = this.#context;
     const runAtMs = runAtIn(options, clock);
     mistakes?.checkOptions("group.append()", given, GROUP_APPEND_OPTIONS);
     const batch = encodeResults(inputs, codec ?? plainOr(this.#options.codec), records, runAtMs);
+    if (batch !== undefined) checkKeysOfResults(this.#place.own.binding, binding, batch);
     const expect = conditionIn(options, inputs);
 
     const turn = this.#turn;
@@ -445,8 +447,7 @@ export class LogGroup<V> {
         noteRefusal(turn, records, thrown),
       );
     const { duplicate, index, offset, term } = await this.#inOrder(scope.signal, append);
-    const { partition } = this.#context.binding;
-    return acksFrom({ partition, offset, term, index, duplicate }, length);
+    return acksFrom({ partition: binding.partition, offset, term, index, duplicate }, length);
   }
 
   /** Moves the group as its active member. It waits until it is that. */

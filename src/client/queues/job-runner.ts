@@ -11,6 +11,7 @@ import { GiveUp, givingUp, verdictOf } from "./job-verdicts.ts";
 import { inOwnContext } from "../own-context.ts";
 import type { WorkOptions } from "./queue-options.ts";
 import { type Codec, codecs, encodeInputs, plainOr } from "../record.ts";
+import { checkKeysOfResults } from "../topics/result-keys.ts";
 import { thrownText } from "./thrown-text.ts";
 
 interface RunnerSettings<V> extends Pick<WorkOptions, "onFailure" | "onNotice"> {
@@ -19,6 +20,8 @@ interface RunnerSettings<V> extends Pick<WorkOptions, "onFailure" | "onNotice"> 
   readonly source: LogBinding;
   /** The source as the program has named it, which may mean several partitions. */
   readonly topic: LogBinding;
+  /** The queue's log, as the program has named it. */
+  readonly own: LogBinding;
   readonly handler: (job: Job<V>) => unknown;
   readonly codec: Codec<V> | undefined;
   /** False if the queue has no source. Its handler must then return no records. */
@@ -113,7 +116,7 @@ export class JobRunner<V> {
     // A handler should throw RetryLater or GiveUp. If it returns one, that is treated as a throw.
     if (verdictOf(returned) !== undefined) throw returned as Error;
 
-    const { hasResults } = this.#settings;
+    const { hasResults, own } = this.#settings;
     const results = resultsIn(returned, hasResults);
     if (results.length === 0) return NO_RESULTS;
     if (!hasResults) {
@@ -125,7 +128,9 @@ export class JobRunner<V> {
     }
 
     try {
-      return encodeInputs(results, this.#resultCodec);
+      const batch = encodeInputs(results, this.#resultCodec);
+      checkKeysOfResults(own, this.#context.binding, batch);
+      return batch;
     } catch (cause) {
       const error = LogError.from(cause);
       const message = `the results cannot be stored: ${error.message}`;

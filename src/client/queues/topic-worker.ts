@@ -182,6 +182,7 @@ export class TopicWorker<V> {
       queue: name,
       source: source.binding,
       topic: topic.binding,
+      own: own.binding,
       handler: this.#handler,
       codec: options.codec,
       hasResults: topic !== own,

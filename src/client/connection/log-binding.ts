@@ -45,7 +45,8 @@ export class LogBinding {
   readonly #expected: LogId | undefined;
   #id: LogId | undefined;
   #partitions = 1;
-  #isFoundByTopic = false;
+  /** The id of the topic, if the caller has named that and not this partition. */
+  #topicId: LogId | undefined;
   #partitionIds: readonly LogId[] = [];
   readonly #onMorePartitions = new Set<() => void>();
 
@@ -90,13 +91,13 @@ export class LogBinding {
    * nodes assume the right value, which they do for a log without partitions.
    */
   get wholeTopic(): boolean | undefined {
-    if (this.partition > 0) return this.#isFoundByTopic || undefined;
+    if (this.partition > 0) return this.#topicId !== undefined || undefined;
     return namesOnePartition(this.givenName) ? false : undefined;
   }
 
-  /** Notes that the caller has named the topic, and not this partition. */
-  foundByTopic(): void {
-    this.#isFoundByTopic = true;
+  /** Notes that the caller has named this topic, so a partition of a later one will not do. */
+  foundByTopic({ id }: LogBinding): void {
+    this.#topicId = id;
   }
 
   get isResolved(): boolean {
@@ -107,6 +108,10 @@ export class LogBinding {
   resolved({ id, partitions = 1, partitionIds = [] }: Resolution): void {
     if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
     if (id !== (this.#id ?? id)) return;
+    if (!this.isResolved && this.#topicId !== undefined) {
+      const isOfTopic = partitionIds[0] === this.#topicId && partitionIds[this.partition] === id;
+      if (!isOfTopic) throw deletedLog(partitionOf(this.name).topic);
+    }
     if (id === DEFAULT_LOG.id && !this.isResolved) {
       throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
     }

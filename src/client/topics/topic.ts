@@ -43,8 +43,8 @@ export class Topic {
     for (let next = this.#partitions.length; next < binding.partitions; next++) {
       const id = binding.partitionIds[next];
       const context = forLog(partitionName(binding.name, next), id);
-      context.binding.foundByTopic();
       if (id !== undefined) context.binding.resolved({ id });
+      context.binding.foundByTopic(binding);
       this.#partitions = [...this.#partitions, context];
     }
     return this.#partitions;

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { logIdOf } from "../../../src/client/connection/calls.ts";
 import { LogHandle } from "../../../src/client/log.ts";
 import { PARTITIONS_EVERY_MS, Topic } from "../../../src/client/topics/topic.ts";
 import { sleep } from "../../../src/common/scope.ts";
@@ -53,5 +54,25 @@ describe("Topic", () => {
 
     await expect(run(topic.current())).rejects.toMatchObject({ code: "LOG_NOT_FOUND" });
     expect(topic.known).toHaveLength(2);
+  });
+
+  it.each([
+    ["finds", false],
+    ["does not take from a later topic", true],
+  ])("%s a partition of which it has heard only the number", async (_, isReplaced) => {
+    const { client, run, topicOf } = await started();
+    const topic = topicOf("rides");
+    const [first] = await run(topic.resolved());
+    await run(client.logs.extend("rides", 3));
+    first.binding.heardOfPartitions(3);
+    if (isReplaced) {
+      await run(client.logs.delete("rides"));
+      await run(client.logs.create("rides", {}, { partitions: 3 }));
+    }
+
+    const found = await run(logIdOf(topic.known[2])).catch(({ code }) => code);
+
+    const id = await run(logIdOf(topicOf("rides@2").known[0]));
+    expect(found).toBe(isReplaced ? "LOG_NOT_FOUND" : id);
   });
 });

@@ -43,6 +43,7 @@
  * - 15: groups and queues with `wholeTopic`.
  * - 15: `control: deal` with `allLetterLogs`: a queue remembers more than eight dead-letter logs.
  * - 15: an added partition with `addedAtEpoch`: older Kafka groups read it from its start.
+ * - 16: the setting `key.routing`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -75,4 +76,5 @@ export const SINCE_VERSION = {
   wholeTopics: 15,
   allLetterLogs: 15,
   addedPartitions: 15,
+  keyRouting: 16,
 } as const;

@@ -45,6 +45,11 @@ export interface LogSettings {
   readonly snapshotMaxIntervalMs: number;
   /** Whether the nodes index all records by key. A compacted log cannot have this. */
   readonly keyIndex: boolean;
+  /**
+   * Whether a key may be only in the partition of its hash, or in any. Once a topic is compacted or
+   * indexed, `auto` becomes `hash` if its stored keys allow that, and otherwise `any`.
+   */
+  readonly keyRouting: "auto" | "hash" | "any";
   /** Whether sealed segments are copied to the remote store. */
   readonly remoteStorageEnable: boolean;
   /**
@@ -233,6 +238,16 @@ const TABLE = {
     default: false,
     isSparse: true,
     describe: "Index all records by key, for a key's history; proposed by the first leader",
+  },
+  keyRouting: {
+    key: "log.key.routing",
+    kind: "choice",
+    choices: ["auto", "hash", "any"],
+    default: "auto",
+    isSparse: true,
+    describe:
+      "Whether a key may be only in the partition of its hash, or in any; " +
+      "auto chooses when a topic is compacted or indexed",
   },
   remoteStorageEnable: {
     key: "log.remote.storage.enable",

@@ -1,6 +1,7 @@
 import type { PlainReplicaApi } from "../replica/replica-api.ts";
 import type { PositionsApi } from "./groups/positions-api.ts";
 import type { SourceLogs } from "./holds/source-logs.ts";
+import type { KeyRouting } from "./keys/key-routing.ts";
 import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { QueuesApi } from "./queues/queues-api.ts";
 import type { DueWork } from "./short-runs/due-work.ts";
@@ -19,6 +20,7 @@ export interface ReplicaApi extends PlainReplicaApi {
   readonly queues: QueuesApi;
   readonly compactedKeys: CompactedKeysApi;
   readonly keyIndex: KeyIndexApi;
+  readonly keyRouting: Pick<KeyRouting, "isAny" | "wayOn">;
   /** The operations on segments and snapshots. */
   readonly maintenance: MaintenanceApi;
   readonly dueWork: DueWork;

@@ -13,6 +13,7 @@ import { SourceLogs } from "../features/holds/source-logs.ts";
 import type { StoredConsumers } from "../features/holds/stored-consumers.ts";
 import { CommittedKeys } from "../features/key-index/committed-keys.ts";
 import { addKeyIndexGauges, KeyIndex } from "../features/key-index/key-index.ts";
+import { KeyRouting } from "../features/keys/key-routing.ts";
 import { addLogGauges } from "../features/maintenance/log-statistics.ts";
 import { MaintenanceCommands } from "../features/maintenance/maintenance-commands.ts";
 import { addQueueGauges } from "../features/queues/queue-gauges.ts";
@@ -46,6 +47,7 @@ export class FullReplica extends Replica implements ReplicaApi {
   readonly queues: Queues;
   readonly compactedKeys: CompactedKeys;
   readonly keyIndex: KeyIndex;
+  readonly keyRouting: KeyRouting;
   readonly maintenance: MaintenanceCommands;
   readonly dueWork: DueWork;
 
@@ -70,6 +72,7 @@ export class FullReplica extends Replica implements ReplicaApi {
     this.keyIndex = new KeyIndex(context, reader);
     const compaction = new Compaction(context, this, this.compactedKeys, state.stopped);
 
+    this.keyRouting = new KeyRouting(context);
     const topic = new TopicSettings(context, this);
     const tier = new RemoteTier(context, { proposals, settings: topic }, () => truncation.wake());
 
@@ -92,6 +95,7 @@ export class FullReplica extends Replica implements ReplicaApi {
     this.features.use([
       new LogEncryption(context, this),
       topic,
+      this.keyRouting,
       this.sources,
       holds,
       state,

@@ -55,6 +55,11 @@ export function compacts({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">):
   return cleanupPolicy !== "delete";
 }
 
+/** Whether the nodes know the newest record of each key, because of compaction or `key.index`. */
+export function looksUpKeys(settings: Pick<LogSettings, "cleanupPolicy" | "keyIndex">): boolean {
+  return compacts(settings) || settings.keyIndex;
+}
+
 export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): boolean {
   return cleanupPolicy !== "compact";
 }

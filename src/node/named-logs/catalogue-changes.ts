@@ -17,6 +17,7 @@ import {
 } from "../../common/log-id.ts";
 import { partitionName, partitionsOf } from "../../common/partition-name.ts";
 import { Sequencer } from "../../common/promises.ts";
+import { requireVersion } from "../../replica/cluster-versions.ts";
 import type { Replica } from "../../replica/replica.ts";
 import {
   type Catalogue,
@@ -298,6 +299,12 @@ export class CatalogueChanges implements CatalogueApi {
     checkRoom(replica, partitions);
 
     const settings = { ...this.defaultSettings(), ...changes };
+    if (settings.keyRouting !== "auto") {
+      const { core, leader, state } = replica;
+      const context = { ...this.#defaultLog.context, core, leader, state };
+      requireVersion(context, SINCE_VERSION.keyRouting, "the setting key.routing");
+    }
+
     const problem =
       settings.remoteStorageEnable && !this.hasRemoteStore()
         ? "this node has no remote storage: set remote.storage.location on every node first"

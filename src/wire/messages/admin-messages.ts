@@ -70,6 +70,8 @@ export interface WireLogSettings {
   /** In a change, 0 removes the limit. */
   readonly segmentRecords?: number | undefined;
   readonly compactionWindowMs?: number | undefined;
+  /** One of "auto", "hash" and "any". Cluster version 16. */
+  readonly keyRouting?: string | undefined;
 }
 
 export type GetSettingsRequest = object;

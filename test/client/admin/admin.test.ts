@@ -28,6 +28,7 @@ describe("settings", () => {
       snapshotMaxRecordBytes: 20 << 20,
       snapshotMaxIntervalMs: 3_600_000,
       keyIndex: false,
+      keyRouting: "auto",
       retentionKeepUnprocessed: false,
       remoteStorageEnable: false,
       maxCompactionLagMs: null,

@@ -134,6 +134,7 @@ describe("settings", () => {
       deleteRetentionMs: 86_400_000,
       compactionStrategy: "key",
       keyIndex: false,
+      keyRouting: "auto",
       retentionKeepUnprocessed: false,
       compactionKeepLastRecord: false,
       compactionWindowMs: 86_400_000,

@@ -131,9 +131,9 @@ describe("a log with partitions, whose name begins with a dash", () => {
     expect(await run("group list")).not.toContain("\nall ");
   });
 
-  it("loses a deleted key in every partition", async () => {
+  it("keeps a key in one partition, and loses it there", async () => {
     await run("log create people cleanup.policy=compact --partitions 3");
-    await run("kv put --log people@2 u7 old");
+    await run("kv put --log people u7 old");
     expect(await run("kv put --log people -i 0 u7 secret")).toBe("partition 2, offset 1\n");
     const entry = { key: "u7", value: "secret", partition: 2, offset: 1 };
     expect(JSON.parse(await run("kv get --log people u7 --json"))).toEqual(entry);

@@ -79,6 +79,23 @@ export async function askEachPartition<Result>(
   return [first, ...(await Promise.all(further.map((one) => ask(one, within))))];
 }
 
+/**
+ * Returns the answer of each partition to `ask`, in the order of the partitions. Partitions that an
+ * answer reveals are asked too. It fails if one partition fails.
+ */
+export async function askAllPartitions<Answer extends { readonly partitions?: number | undefined }>(
+  context: ClientContext,
+  ask: (partition: ClientContext) => Promise<Answer>,
+): Promise<Answer[]> {
+  const topic = Topic.of(context);
+  const answers: Answer[] = [];
+  while (answers.length < topic.known.length) {
+    answers.push(...(await Promise.all(topic.known.slice(answers.length).map(ask))));
+    context.binding.heardOfPartitions(answers[0]?.partitions);
+  }
+  return answers;
+}
+
 /** Changes each partition that the handle's name means, all at once. */
 export async function changeEachPartition<Result>(
   context: ClientContext,

@@ -2,13 +2,16 @@ import { LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { partitionName } from "../../common/partition-name.ts";
+import { partitionForKey } from "../../common/partitioner.ts";
 import { Scope, sleep } from "../../common/scope.ts";
 import type { ResolveLogRequest } from "../../wire/messages/log-messages.ts";
 import {
   callCluster,
   type CallOptions,
+  callRetries,
   type ClientContext,
   logIdOf,
+  openScope,
   READ_TIMEOUT_MS,
 } from "../connection/calls.ts";
 
@@ -16,6 +19,10 @@ import {
 export const PARTITIONS_EVERY_MS = 3000;
 
 const REFRESH_TIMEOUT_MS = 2000;
+
+interface LookUpOptions extends CallOptions {
+  readonly consistency?: "linearizable" | "local" | undefined;
+}
 
 const topics = new WeakMap<ClientContext, Topic>();
 
@@ -50,9 +57,20 @@ export class Topic {
     return this.#partitions;
   }
 
-  /** Looks the name up unless that was done, and returns the known partitions. */
-  async resolved({ signal, timeoutMs }: CallOptions = {}): Promise<readonly ClientContext[]> {
-    await logIdOf(this.#first, { signal, timeoutMs });
+  /** Returns the known partition that the key's hash picks. */
+  homeOf(key: string | Uint8Array): ClientContext {
+    const { known } = this;
+    return known[known.length === 1 ? 0 : partitionForKey(key, known.length)] as ClientContext;
+  }
+
+  /**
+   * Looks the name up unless that was done, and returns the known partitions. With the consistency
+   * `local`, the answer of one node will do if no majority answers.
+   */
+  async resolved(options: LookUpOptions = {}): Promise<readonly ClientContext[]> {
+    const { consistency, signal, timeoutMs } = options;
+    const resolve = consistency === "local" ? resolveLocally : logIdOf;
+    await resolve(this.#first, { signal, timeoutMs });
     return this.known;
   }
 
@@ -107,6 +125,18 @@ export class Topic {
     const stopListening = binding.onMorePartitions(announce);
     signal.addEventListener("abort", stopListening, { once: true });
     signal.addEventListener("abort", PartitionPoll.join(this.#first), { once: true });
+  }
+}
+
+async function resolveLocally(context: ClientContext, options: CallOptions): Promise<void> {
+  const { binding } = context;
+  using scope = openScope(context, options);
+  const retries = callRetries(context, "member", options);
+  while (!binding.isResolved) {
+    const { address } = retries;
+    await binding
+      .channel(address, scope.signal, true)
+      .catch((thrown: unknown) => retries.after(address, LogError.from(thrown), scope.signal));
   }
 }
 

@@ -378,7 +378,7 @@ export class HttpRecords {
     const relayTo = (context: ServiceContext) =>
       new Relay({ context, pending: turns, rights, credentials, signal });
     const router = new UploadRouter(topic, relayTo);
-    const upload = new Upload(topic, router, signal, request.headers, appendQueryOf(request));
+    const upload = new Upload(topic, router, request.headers, appendQueryOf(request));
     exchange.upload = upload;
 
     const decode = bodyDecoder(request.headers["content-encoding"]);

@@ -21,7 +21,6 @@ const SEQUENCE = 0x18;
 const NEXT_OFFSET = 0x28;
 const LAST_KEY_OFFSET = 0x30;
 const NO_KEY = 0x38;
-const PARTITIONS = 0x40;
 const ACKS = 0x12;
 const TERM = 0x08;
 const SEQUENCES = 0x12;
@@ -32,10 +31,7 @@ function appendSize(append: StreamedAppend): number {
   const { batch, expectLastKeyOffset, expectNextOffset, expectNoKey } = append;
   const batchSize = 1 + varintSize(batch.length) + batch.length;
   const conditionSize =
-    fieldSize(expectNextOffset) +
-    fieldSize(expectLastKeyOffset) +
-    fieldSize(flag(expectNoKey)) +
-    fieldSize(append.expectPartitions);
+    fieldSize(expectNextOffset) + fieldSize(expectLastKeyOffset) + fieldSize(flag(expectNoKey));
   return batchSize + fieldSize(append.recordCount) + fieldSize(append.sequence) + conditionSize;
 }
 
@@ -61,8 +57,7 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
     if (!isPlain(append.sequence) || !isPlain(append.recordCount)) return undefined;
     if (append.recordCount > MAX_UINT32) return undefined;
     if (append.traceparent !== undefined) return undefined;
-    const { expectLastKeyOffset = 0, expectNextOffset = 0, expectPartitions = 0 } = append;
-    if (!isPlain(expectPartitions)) return undefined;
+    const { expectLastKeyOffset = 0, expectNextOffset = 0 } = append;
     if (!isPlain(expectLastKeyOffset) || !isPlain(expectNextOffset)) return undefined;
 
     const length = appendSize(append);
@@ -83,7 +78,6 @@ export function encodePlainRequest({ open, appends }: AppendStreamRequest): Buff
     at = writeField(bytes, at, NEXT_OFFSET, append.expectNextOffset);
     at = writeField(bytes, at, LAST_KEY_OFFSET, append.expectLastKeyOffset);
     at = writeField(bytes, at, NO_KEY, flag(append.expectNoKey));
-    at = writeField(bytes, at, PARTITIONS, append.expectPartitions);
   }
   return bytes;
 }
@@ -108,7 +102,6 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
   let expectNextOffset: number | undefined;
   let expectLastKeyOffset: number | undefined;
   let expectNoKey: boolean | undefined;
-  let expectPartitions: number | undefined;
 
   while (reader.at < end) {
     const tag = reader.tag();
@@ -118,20 +111,11 @@ function readAppend(reader: ProtoReader, end: number): StreamedAppend | undefine
     else if (tag === NEXT_OFFSET) expectNextOffset = readCounter(reader);
     else if (tag === LAST_KEY_OFFSET) expectLastKeyOffset = readCounter(reader);
     else if (tag === NO_KEY) expectNoKey = uint32(reader) !== 0;
-    else if (tag === PARTITIONS) expectPartitions = readCounter(reader);
     else return undefined;
   }
 
   if (reader.at !== end) return undefined;
-  return {
-    batch,
-    recordCount,
-    sequence,
-    expectNextOffset,
-    expectLastKeyOffset,
-    expectNoKey,
-    expectPartitions,
-  };
+  return { batch, recordCount, sequence, expectNextOffset, expectLastKeyOffset, expectNoKey };
 }
 
 export function encodePlainResponse(message: AppendStreamResponse): Buffer | undefined {

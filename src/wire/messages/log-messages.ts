@@ -81,11 +81,6 @@ export interface AppendRequest {
   readonly expectLastKeyOffset?: number | undefined;
   /** Append only if the first record's key has no record, or is deleted. */
   readonly expectNoKey?: boolean | undefined;
-  /**
-   * The number of partitions in which the caller has looked for the key of its condition. If the
-   * topic may have more, the append fails with UNAVAILABLE.
-   */
-  readonly expectPartitions?: number | undefined;
 }
 
 export interface AppendResponse {
@@ -132,8 +127,6 @@ export interface StreamedAppend {
   readonly expectNextOffset?: number | undefined;
   readonly expectLastKeyOffset?: number | undefined;
   readonly expectNoKey?: boolean | undefined;
-  /** This has the same meaning as in AppendRequest. */
-  readonly expectPartitions?: number | undefined;
 }
 
 export interface AppendStreamResponse {

@@ -151,8 +151,9 @@ describe("A tail", () => {
 });
 
 describe("A node that has not heard of an extension", () => {
+  const key = keysOf(20).find((one) => partitionForKey(one, 2) === 1);
   const READS = {
-    get: (log: Log) => log.view({ codec }).get("k"),
+    get: (log: Log) => log.view({ codec }).get(key),
     tail: async (log: Log) => (await Array.fromAsync(log.tail({ codec, to: "end" })))[0]?.value,
     offsets: async (log: Log) => ((await log.offsets()).highWatermark === 1 ? "new" : undefined),
   };
@@ -168,76 +169,8 @@ describe("A node that has not heard of an extension", () => {
     cluster.simulation.network.drops = ({ to }) => to === behind;
     const writer = await run(cluster.program().connect({ endpoints: [leader] }));
     await run(writer.logs.extend("rides", 2));
-    await run(writer.log("rides@1").producer().append({ key: "k", value: "new" }));
+    await run(writer.log("rides@1").producer().append({ key, value: "new" }));
 
     expect(await run(READS[kind](reader))).toBe("new");
-  });
-});
-
-describe("A producer on a topic", () => {
-  it("lets no append overtake a conditional one that goes to another partition", async () => {
-    const rig = await startedTopic({ settings: { keyIndex: true } });
-    const { client, cluster, run } = rig;
-    const key = keysOf(20).find((one) => partitionForKey(one, 3) === 2);
-    const { offset } = await run(client.log("rides@1").producer().append({ key, value: "a" }));
-    const producer = client.log("rides").producer();
-    await run(producer.append({ key: "other", value: "" }));
-
-    const repair = await rig.breakPartition(1);
-    const appends = [
-      producer.append({ key, value: "conditional" }, { ifOffset: offset }),
-      producer.append({ key, value: "last" }),
-    ];
-    await cluster.simulation.runFor(500);
-    repair();
-
-    expect(await run(Promise.all(appends))).toMatchObject([{ partition: 1 }, { partition: 2 }]);
-    expect(await run(client.log("rides").view({ codec }).get(key))).toBe("last");
-  });
-
-  it("holds back only the key of such an append, until that append is settled", async () => {
-    const rig = await startedTopic({ settings: { keyIndex: true } });
-    const { client, cluster, run } = rig;
-    const [slow, quick, other] = keysOf(30).filter((one) => partitionForKey(one, 3) === 2);
-    await run(client.log("rides@1").producer().append({ key: slow, value: "a" }));
-    await run(client.log("rides@0").producer().append({ key: quick, value: "a" }));
-    const producer = client.log("rides").producer();
-
-    const repair = await rig.breakPartition(1);
-    const stored: string[] = [];
-    const append = async (key: string | undefined, value: string, options = {}) => {
-      await producer.append({ key, value }, options);
-      stored.push(value);
-    };
-    const appends = [append(slow, "slow", { ifOffset: 0 })];
-    appends.push(append(quick, "quick", { ifOffset: 0 }), append(other, "other"));
-    await cluster.simulation.runFor(500);
-    appends.push(append(slow, "last"));
-    await cluster.simulation.runFor(500);
-    expect(stored.toSorted()).toEqual(["other", "quick"]);
-
-    repair();
-    await run(Promise.all(appends));
-    expect(stored.slice(2)).toEqual(["slow", "last"]);
-  });
-
-  it("keeps that order after a conditional append of another key has ended", async () => {
-    const rig = await startedTopic({ settings: { keyIndex: true } });
-    const { client, cluster, run } = rig;
-    const [key, other] = keysOf(30).filter((one) => partitionForKey(one, 3) === 2);
-    await run(client.log("rides@1").producer().append({ key, value: "a" }));
-    await run(client.log("rides@0").producer().append({ key: other, value: "a" }));
-    const producer = client.log("rides").producer();
-
-    const repair = await rig.breakPartition(1);
-    const first = producer.append({ key, value: "conditional" }, { ifOffset: 0 });
-    const between = producer.append({ key: other, value: "b" }, { ifOffset: 0, timeoutMs: 500 });
-    await run(Promise.allSettled([between]));
-    const last = producer.append({ key, value: "last" });
-    await cluster.simulation.runFor(500);
-    repair();
-
-    await run(Promise.all([first, last]));
-    expect(await run(client.log("rides").view({ codec }).get(key))).toBe("last");
   });
 });

@@ -129,40 +129,17 @@ describe("A producer on a topic", () => {
     expect((await stored()).flat()).toHaveLength(3);
   });
 
-  it("checks a condition where the key is, and refuses one if it is in two places", async () => {
-    const { client, run } = await startedTopic({ settings: { keyIndex: true } });
+  it("checks a condition in the key's partition, while another is down", async () => {
+    const { breakPartition, client, run } = await startedTopic({ settings: { keyIndex: true } });
+    await breakPartition(1);
     const key = keyIn(2);
-    const { offset } = await run(client.log("rides@1").producer().append({ key, value: "a" }));
     const producer = client.log("rides").producer();
     const put = (ifOffset) => producer.append({ key, value: "b" }, { ifOffset });
 
-    expect(await run(Promise.allSettled([put(null), put(offset), put(offset + 1)]))).toMatchObject([
+    expect(await run(Promise.allSettled([put(null), put(null), put(0)]))).toMatchObject([
+      { value: { partition: 2, offset: 0 } },
       { reason: { code: "EXPECTATION_FAILED" } },
-      { value: { partition: 1, offset: offset + 1 } },
-      { value: { partition: 1, offset: offset + 2 } },
+      { value: { partition: 2, offset: 1 } },
     ]);
-    const named = client.log("rides").producer({ name: "n" });
-    await expect(run(named.append({ key, value: "c" }, { ifOffset: null }))).rejects.toThrow(
-      "the key is in rides@1",
-    );
-
-    const plain = producer.append({ key, value: "in the partition of its hash" });
-    await expect(run(put(offset + 2))).rejects.toThrow("the key is in several partitions");
-    expect(await plain).toMatchObject({ partition: 2 });
-  });
-
-  it("checks no condition in one partition alone just after an extension", async () => {
-    const { client, extend, run } = await startedTopic({
-      partitions: 1,
-      settings: { keyIndex: true },
-    });
-    const create = (producer) => producer.append({ key: keyIn(2), value: "" }, { ifOffset: null });
-    const early = client.log("rides").producer();
-    await run(early.append({ key: "other", value: "" }, { ifOffset: null }));
-    await extend(3);
-    expect(await run(create(client.log("rides").producer()))).toMatchObject({ partition: 2 });
-
-    await expect(run(create(early))).rejects.toMatchObject({ retryable: true, outcome: "failed" });
-    await expect(run(create(early))).rejects.toMatchObject({ code: "EXPECTATION_FAILED" });
   });
 });

@@ -1,7 +1,9 @@
 import { describe, expect } from "vitest";
 import type { Log } from "../../../src/client/index.ts";
+import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { codecs } from "../../../src/index.ts";
 import { alsoOnOpen, createTestCluster } from "../../support/also-on-open.ts";
+import { keysOf } from "./producer-rig.ts";
 
 const it = alsoOnOpen();
 
@@ -19,73 +21,25 @@ async function started(partitions = 3, nodes = 1) {
 describe("The handle of a topic", () => {
   it("compacts deleted values away in all partitions, and its first alone does not", async () => {
     const { client, cluster, people, valuesIn, viewOf } = await started(3, 3);
-    for (const [at, log] of ALL.entries()) {
-      const view = viewOf(log);
-      for (let key = 0; key < 10; key++) await view.put(`${at}-${key}`, "secret");
-      for (let key = 0; key < 10; key++) await view.del(`${at}-${key}`);
-    }
+    const view = viewOf("people");
+    for (const key of keysOf(30)) await view.put(key, "secret");
+    for (const key of keysOf(30)) await view.del(key);
     const readable = async () => {
       await cluster.sleep(3000);
       return (await Promise.all(ALL.map(valuesIn))).flat().filter((one) => one === "secret").length;
     };
     expect(await client.log("people@0").admin.triggerSnapshot()).not.toHaveProperty("partitions");
-    expect(await readable()).toBe(20);
+    expect(await readable()).toBe(keysOf(30).filter((key) => partitionForKey(key, 3) > 0).length);
     const { partitions } = await people.admin.triggerSnapshot();
     expect(partitions?.map(({ log }) => log)).toEqual(ALL);
     expect(await readable()).toBe(0);
   });
 
-  it("deletes a key wherever it is, also in a partition that is newer than the view", async () => {
-    const { client, people, valuesIn, viewOf } = await started(1);
-    const view = people.view();
-    expect(await view.del("u7")).not.toHaveProperty("partitions");
-    await client.logs.extend("people", 4, { confirmMovedKeys: true });
-    for (const log of ["people@1", "people@3"]) await viewOf(log).put("u7", "secret");
-    expect(await view.del("u7")).toMatchObject({
-      offset: 1,
-      partitions: [{ log: "people" }, { log: "people@1", offset: 1 }, { log: "people@3" }],
-    });
-    expect(await viewOf("people@3").get("u7")).toBeUndefined();
-    expect(await valuesIn("people@2")).toEqual([]);
-  });
-
-  it("does not take one node's word that there is no further partition", async () => {
-    const { client, cluster, people, viewOf } = await started(1, 3);
-    const view = people.view();
-    await view.del("u1");
-    await cluster.sleep(1000);
-    cluster.kill("n3");
-    await client.logs.extend("people", 2, { confirmMovedKeys: true });
-    await viewOf("people@1").put("u7", "secret");
-    for (const node of ["n1", "n2"]) cluster.kill(node);
-    await cluster.restart("n3");
-    const deletion = view.del("u7");
-    await cluster.sleep(3000);
-    for (const node of ["n1", "n2"]) await cluster.restart(node);
-    await deletion;
-    expect(await viewOf("people@1").get("u7")).toBeUndefined();
-  });
-
-  it("deletes in one partition under the name of that one", async () => {
-    const { viewOf } = await started(2);
-    await viewOf("people@1").put("u7", "secret");
-    const { offset } = await viewOf("people@0").put("u7", "secret");
-    await viewOf("people@0").del("u7", { ifOffset: offset });
-    await viewOf("people@0").del("u7");
-    expect(await viewOf("people@1").get("u7")).toBe("secret");
-  });
-
   it("finishes its deletions before the client closes", async () => {
     const { client, cluster, people, viewOf } = await started(2);
-    await viewOf("people@1").put("u7", "secret");
+    await viewOf("people").put("u7", "secret");
     await Promise.all([people.view().del("u7"), client.close()]);
-    expect(await (await cluster.connect()).log("people@1").view().get("u7")).toBeUndefined();
-  });
-
-  it("writes the tombstone to all partitions if they cannot look up keys", async () => {
-    const { client } = await started(1);
-    const plain = await client.logs.create("plain", {}, { partitions: 2 });
-    expect((await plain.view().del("u7")).partitions).toHaveLength(2);
+    expect(await (await cluster.connect()).log("people").view().get("u7")).toBeUndefined();
   });
 
   const first = (loop: AsyncIterable<unknown>) => loop[Symbol.asyncIterator]().next();

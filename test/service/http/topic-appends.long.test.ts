@@ -1,5 +1,3 @@
-import { once } from "node:events";
-import { request } from "node:http";
 import { describe, expect, it } from "vitest";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { eventually } from "../../support/until.ts";
@@ -56,39 +54,18 @@ describe("An append to a topic", () => {
     ).toEqual([]);
   });
 
-  it("checks a condition where its key is, or refuses it", async () => {
+  it("checks a condition in the partition of its key", async () => {
     const topic = await create(3, { keyIndex: true });
-    const put = (log: string, condition = "") =>
-      post(urlOf(log, `?key=${MOVING_KEY}${condition && `&expect-${condition}`}`, "n3"), "v\n");
-    await put(`${topic}@1`);
+    const put = (log: string, condition: string) =>
+      post(urlOf(log, `?key=${MOVING_KEY}&expect-${condition}`, "n3"), "v\n");
+    expect(await put(topic, "last-key-offset=none")).toMatchObject({ partition: 2 });
 
-    const found = { status: 412, partition: 1, actualOffset: 0 };
+    const found = { status: 412, partition: 2, actualOffset: 0 };
     expect(await put(topic, "last-key-offset=none")).toMatchObject(found);
-    expect(await put(topic, "last-key-offset=0")).toMatchObject({ partition: 1, firstOffset: 1 });
+    expect(await put(topic, "last-key-offset=0")).toMatchObject({ partition: 2, firstOffset: 1 });
     const needsOne = { status: 400, message: expect.stringContaining("needs a partition") };
     expect(await put(topic, "next-offset=0")).toMatchObject(needsOne);
-    expect(await put(`${topic}@2`, "next-offset=0")).toMatchObject({ status: 200 });
-    expect(await put(topic, "last-key-offset=0")).toMatchObject({ status: 400, records: 0 });
-  });
-
-  it.each([1, 2])("creates a key once while the topic grows from %i partitions", async (count) => {
-    const topic = await create(count, { keyIndex: true });
-    const query = `?key=${MOVING_KEY}&expect-last-key-offset=none`;
-
-    for (const [at, node] of cluster().nodes.entries()) {
-      // The node has chosen the partitions when it asks for the body.
-      const headers = { expect: "100-continue" };
-      const slow = request(urlOf(topic, query, node), { method: "POST", headers });
-      const answered = once(slow, "response");
-      await once(slow, "continue");
-      await extend(topic, 3 + at);
-      const quick = await post(urlOf(topic, query, node), "quick\n");
-      expect(quick).toMatchObject({ status: at === 0 ? 200 : 412 });
-      slow.end("slow\n");
-      const [answer] = await answered;
-      expect(answer.resume().statusCode).toBe(503);
-    }
-    expect(await read(urlOf(topic))).toMatchObject([{ value: "quick" }]);
+    expect(await put(`${topic}@2`, "next-offset=2")).toMatchObject({ status: 200 });
   });
 });
 

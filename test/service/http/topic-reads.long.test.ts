@@ -97,8 +97,6 @@ describe("A read of a topic", () => {
 
     expect(await records(topic, "?key=k")).toBe("1:a 2:b 0:c 2:d");
     expect(await records(topic, "?key=k&from=-2")).toBe("0:c 2:d");
-    expect(await records(topic, "?key=k&from=newest")).toBe("2:d");
-    expect(await records(topic, "?key=none&from=newest")).toBe("");
   });
 
   it("fails as a whole, and names the partition, if one lacks records", async () => {

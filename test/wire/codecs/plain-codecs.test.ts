@@ -39,7 +39,6 @@ const request: fc.Arbitrary<AppendStreamRequest> = fc.record({
       sequence: readCounter,
       expectNextOffset: fc.option(readCounter, { nil: undefined, freq: 2 }),
       expectLastKeyOffset: fc.option(readCounter, { nil: undefined, freq: 2 }),
-      expectPartitions: fc.option(readCounter, { nil: undefined, freq: 2 }),
       expectNoKey: fc.option(fc.boolean(), { nil: undefined, freq: 2 }),
     }),
   ),

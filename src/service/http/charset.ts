@@ -7,26 +7,38 @@ import { HttpError } from "./headers.ts";
 /** Text in these character sets is stored as it comes. `file --mime` writes `binary`. */
 const UNCHANGED = /^(utf-?8|(us-)?ascii|binary)$/;
 const BYTE_ORDER_MARK = /^(efbbbf|fffe|feff)/;
+/** `TextDecoder` also accepts EUC-KR and Big5, but gives other letters for thousands of theirs. */
+const DECODED_RIGHTLY =
+  /^(utf-|iso-8859-|windows-|koi8-|ibm866|macintosh|x-mac-|gb|shift_jis|euc-jp|iso-2022-jp)/;
+
+export interface Charset {
+  readonly decoder: Decoder;
+  /** Whether the name leaves the order of the bytes open, as `utf-16` does. */
+  readonly needsMark: boolean;
+}
 
 /**
- * Returns the decoder for text whose `Content-Type` has this charset, if the text needs one.
+ * Returns the charset with this name in `Content-Type`, if its text must be converted.
  * @throws HttpError 415
  */
-export function decoderOfCharset(charset = "utf-8"): Decoder | undefined {
-  if (UNCHANGED.test(charset)) return undefined;
+export function charsetNamed(name = "utf-8"): Charset | undefined {
+  if (UNCHANGED.test(name)) return undefined;
   try {
-    return new TextDecoder(charset, { fatal: true });
+    const decoder = new TextDecoder(name, { fatal: true });
+    const needsMark = decoder.encoding === "utf-16le" && name !== "utf-16le";
+    if (DECODED_RIGHTLY.test(decoder.encoding)) return { decoder, needsMark };
   } catch {
-    throw new HttpError(415, {
-      code: "INVALID_ARGUMENT",
-      message: `the charset ${JSON.stringify(charset)} is not known`,
-      hint: "convert the body to UTF-8; Content-Type: application/octet-stream stores it as it is",
-    });
+    // The refusal follows.
   }
+  throw new HttpError(415, {
+    code: "INVALID_ARGUMENT",
+    message: `the charset ${JSON.stringify(name)} is not supported`,
+    hint: "convert the body to UTF-8; Content-Type: application/octet-stream stores it as it is",
+  });
 }
 
 /** Whether the text is converted by {@link lineFromLatin1} instead of {@link fromCharset}. */
-export function isLatin1(decoder: Decoder): boolean {
+export function isLatin1({ decoder }: Charset): boolean {
   return decoder.encoding === "windows-1252";
 }
 
@@ -34,21 +46,28 @@ export function isLatin1(decoder: Decoder): boolean {
  * Converts a line to UTF-8, unless it is UTF-8 already. Some clients declare Latin-1 for all text,
  * and real Latin-1 is hardly ever valid UTF-8. A chunk may end within a letter, but a line cannot.
  */
-export function lineFromLatin1(line: Buffer, decoder: Decoder): Buffer {
+export function lineFromLatin1(line: Buffer, { decoder }: Charset): Buffer {
   return isUtf8(line) ? line : Buffer.from(decoder.decode(line));
 }
 
 /**
  * Converts text to UTF-8. A byte order mark overrules the charset, as it does in browsers.
- * @throws LogError INVALID_ARGUMENT
+ * @throws LogError INVALID_ARGUMENT, with the status 415 if a necessary mark is missing
  */
 export async function* fromCharset(
   chunks: AsyncIterable<Buffer>,
-  decoder: Decoder,
+  { decoder, needsMark }: Charset,
 ): AsyncGenerator<Buffer> {
   let hasMark: boolean | undefined;
   for await (const chunk of withHead(chunks, 3)) {
     hasMark ??= BYTE_ORDER_MARK.test(chunk.toString("hex", 0, 3));
+    if (needsMark && !hasMark && chunk.length > 0) {
+      throw new HttpError(415, {
+        code: "INVALID_ARGUMENT",
+        message: "the body is UTF-16 without a byte order mark, and its charset names no order",
+        hint: "write charset=utf-16le or charset=utf-16be",
+      });
+    }
     yield hasMark ? chunk : converted(decoder, chunk);
   }
   yield converted(decoder);

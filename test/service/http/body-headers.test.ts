@@ -98,7 +98,15 @@ describe("A header that the node cannot obey", () => {
     ["upload-offset", "100", 400],
     ["x-http-method-override", "DELETE", 400],
     ["content-type", "text/plain; charset=ebcdic", 415],
+    ["content-type", "text/plain; charset=ks_c_5601-1987", 415],
+    ["content-type", "text/plain; charset=Big5-HKSCS", 415],
+    ["content-type", "text/plain; charset=UTF-16", 415],
+    ["content-type", "text/plain; charset=ucs-2", 415],
     ["content-type", "application/octet-stream; charset=ebcdic", 200],
+    ["content-type", "text/csv; header=present", 415],
+    ["content-type", "text/tab-separated-values", 415],
+    ["content-type", "application/vnd.ms-excel", 415],
+    ["content-type", "text/plain; name=orders.csv", 200],
   ])("is refused, unless it changes nothing: %s: %s gets %i", async (name, value, status) => {
     const { post, stored } = await serve();
 
@@ -112,7 +120,11 @@ describe("Text with a charset", () => {
   it.each([
     ["ISO-8859-1", Buffer.from("Müller\n", "latin1"), ["Müller"]],
     ["utf-16le", Buffer.from("Müller\n\u0a0a\n", "utf16le"), ["Müller", "\u0a0a"]],
+    ["UTF-16BE", Buffer.from("日本\n", "utf16le").swap16(), ["日本"]],
+    ["UTF-16", Buffer.from("\uFEFF日本\n", "utf16le").swap16(), ["日本"]],
     ["Shift_JIS", Buffer.from("93fa967b0a", "hex"), ["日本"]],
+    ["GB2312", Buffer.from("c8d5b1be0a", "hex"), ["日本"]],
+    ["windows-1251", Buffer.from("e4e00a", "hex"), ["да"]],
     ["ISO-8859-1", Buffer.from("\uFEFFMüller\n"), ["Müller"]],
     ["us-ascii", Buffer.from("Müller\n"), ["Müller"]],
     ["ISO-8859-1", Buffer.from("Müller\n"), ["Müller"]],

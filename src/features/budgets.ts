@@ -7,7 +7,7 @@ import {
 } from "../replica/budgets/budgets.ts";
 import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { CleaningQueue } from "./cleaning-queue.ts";
-import { type KeyBudgets, keyBudgets } from "./key-budgets.ts";
+import { type KeyBudgets, keyBudgets } from "./keys/key-budgets.ts";
 import { JobBudget } from "./queues/job-budget.ts";
 
 /** The resources that all logs of a node share, with those that only features use. */

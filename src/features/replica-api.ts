@@ -2,12 +2,11 @@ import type { PlainReplicaApi } from "../replica/replica-api.ts";
 import type { PositionsApi } from "./groups/positions-api.ts";
 import type { SourceLogs } from "./holds/source-logs.ts";
 import type { KeyRouting } from "./keys/key-routing.ts";
+import type { KeysApi } from "./keys/keys-api.ts";
 import type { MaintenanceApi } from "./maintenance/maintenance-api.ts";
 import type { QueuesApi } from "./queues/queues-api.ts";
 import type { DueWork } from "./short-runs/due-work.ts";
 import type { HeaderCheck, StateLag } from "./state-machine/embedded-state.ts";
-import type { CompactedKeysApi } from "./compaction/compacted-keys-api.ts";
-import type { KeyIndexApi } from "./key-index/key-index-api.ts";
 
 /** One log with all its features, as the service sees it. Promises reject with LogError only. */
 export interface ReplicaApi extends PlainReplicaApi {
@@ -18,8 +17,7 @@ export interface ReplicaApi extends PlainReplicaApi {
   /** The operations on named producers and consumer groups. */
   readonly positions: PositionsApi;
   readonly queues: QueuesApi;
-  readonly compactedKeys: CompactedKeysApi;
-  readonly keyIndex: KeyIndexApi;
+  readonly keys: KeysApi;
   readonly keyRouting: Pick<KeyRouting, "isAny" | "wayOn">;
   /** The operations on segments and snapshots. */
   readonly maintenance: MaintenanceApi;

@@ -1,4 +1,4 @@
-import { addCompactedKeysGauge, CompactedKeys } from "../features/compaction/compacted-keys.ts";
+import { addCompactedKeysGauge } from "../features/keys/compacted/compacted-keys.ts";
 import { Compaction } from "../features/compaction/compaction.ts";
 import { Compressor } from "../features/compression/compressor.ts";
 import type { FeatureContext, LocalLogContext } from "../features/context.ts";
@@ -11,8 +11,8 @@ import type { SourceRanges } from "../features/holds/consumers.ts";
 import { Holds } from "../features/holds/holds.ts";
 import { SourceLogs } from "../features/holds/source-logs.ts";
 import type { StoredConsumers } from "../features/holds/stored-consumers.ts";
-import { CommittedKeys } from "../features/key-index/committed-keys.ts";
-import { addKeyIndexGauges, KeyIndex } from "../features/key-index/key-index.ts";
+import { Keys } from "../features/keys/keys.ts";
+import { addKeyIndexGauges } from "../features/keys/history/key-index.ts";
 import { KeyRouting } from "../features/keys/key-routing.ts";
 import { addLogGauges } from "../features/maintenance/log-statistics.ts";
 import { MaintenanceCommands } from "../features/maintenance/maintenance-commands.ts";
@@ -45,8 +45,7 @@ export class FullReplica extends Replica implements ReplicaApi {
   readonly consumers: StoredConsumers;
   readonly positions: NamedPositions;
   readonly queues: Queues;
-  readonly compactedKeys: CompactedKeys;
-  readonly keyIndex: KeyIndex;
+  readonly keys: Keys;
   readonly keyRouting: KeyRouting;
   readonly maintenance: MaintenanceCommands;
   readonly dueWork: DueWork;
@@ -68,15 +67,15 @@ export class FullReplica extends Replica implements ReplicaApi {
     this.stateLag = state.monitor;
     this.checkHeaders = headerCheckOf(context.embedded);
 
-    this.compactedKeys = new CompactedKeys(context, reader, () => truncation.wake());
-    this.keyIndex = new KeyIndex(context, reader);
-    const compaction = new Compaction(context, this, this.compactedKeys, state.stopped);
+    this.keys = new Keys(context, reader, () => truncation.wake());
+    const { compacted: compactedKeys, indexed } = this.keys;
+    const compaction = new Compaction(context, this, compactedKeys, state.stopped);
 
     this.keyRouting = new KeyRouting(context);
     const topic = new TopicSettings(context, this);
     const tier = new RemoteTier(context, { proposals, settings: topic }, () => truncation.wake());
 
-    const { compactedKeys, keyIndex, queues } = this;
+    const { queues } = this;
     const { compactor, purges } = compaction;
     const parts = {
       compactedKeys,
@@ -103,8 +102,8 @@ export class FullReplica extends Replica implements ReplicaApi {
       compaction,
       new Compressor(context, truncation),
       compactedKeys,
-      keyIndex,
-      new CommittedKeys(context, compactedKeys, keyIndex, reader),
+      indexed,
+      this.keys,
       this.positions,
       queues,
       tier,
@@ -142,8 +141,8 @@ export function addGauges(
 ): void {
   addLogGauges(metrics, () => replica()?.maintenance.statistics());
   addReplicaGauges(metrics, () => replica()?.reports.statistics());
-  addCompactedKeysGauge(metrics, () => replica()?.compactedKeys);
-  addKeyIndexGauges(metrics, () => replica()?.keyIndex.statistics());
+  addCompactedKeysGauge(metrics, () => replica()?.keys.compacted);
+  addKeyIndexGauges(metrics, () => replica()?.keys.indexed.statistics());
   addGroupGauges(metrics, () => {
     const found = replica();
     return found && groupStatistics(found.state, sources, found.positions);

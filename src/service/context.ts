@@ -3,7 +3,7 @@ import type { Clock, Scheduler } from "../common/platform.ts";
 import type { ResolvedSetting } from "../node/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../replica/observers/metrics/metrics.ts";
 import type { NodeApi, LogApi } from "../node/node-api.ts";
-import type { KeyReads } from "../features/key-index/read-newest.ts";
+import type { KeyReads } from "../features/keys/read-newest.ts";
 import type { CallNetwork, ServerCall } from "../wire/call-network.ts";
 import type { CallQueue } from "../wire/ports/call-queue.ts";
 import type { AppendSpan } from "../wire/tracing.ts";

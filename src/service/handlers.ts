@@ -6,7 +6,7 @@ import type { Clock, Scheduler } from "../common/platform.ts";
 import type { ResolvedSetting } from "../node/config/config.ts";
 import type { NodeMetrics } from "../replica/observers/metrics/metrics.ts";
 import type { NodeApi } from "../node/node-api.ts";
-import { KeyReads } from "../features/key-index/read-newest.ts";
+import { KeyReads } from "../features/keys/read-newest.ts";
 import {
   accept,
   type CallNetwork,

@@ -1,8 +1,8 @@
 import type { Offset } from "../common/brand.ts";
-import { HistoryReader } from "../features/key-index/read-history.ts";
-import { startsWith } from "../features/compaction/ordered-keys.ts";
+import { HistoryReader } from "../features/keys/history/read-history.ts";
+import { startsWith } from "../features/keys/compacted/ordered-keys.ts";
 import type { ReadAnswer } from "../replica/reads/read-api.ts";
-import { readNewest } from "../features/key-index/read-newest.ts";
+import { readNewest } from "../features/keys/read-newest.ts";
 import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
@@ -17,7 +17,7 @@ import {
   typedSize,
 } from "./read.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
-import type { CompactedKeysApi } from "../features/compaction/compacted-keys-api.ts";
+import type { KeyList } from "../features/keys/keys-api.ts";
 
 /** Handles `Get`: returns the newest record of a key. */
 export async function getKey(
@@ -54,7 +54,7 @@ export function answerBytes({ record }: GetResponse): number {
  * had removed the other records.
  */
 export class KeySelection {
-  readonly #compactedKeys: CompactedKeysApi;
+  readonly #keys: KeyList;
   readonly #key: Uint8Array | undefined;
   readonly #prefix: Uint8Array;
   readonly #newestOnly: boolean;
@@ -70,23 +70,15 @@ export class KeySelection {
    * Returns the selection of a tail, or undefined if the tail wants all records.
    * @param highWatermark the end of the log when the tail began
    */
-  static of(
-    compactedKeys: CompactedKeysApi,
-    request: TailRequest,
-    highWatermark: Offset,
-  ): KeySelection | undefined {
+  static of(keys: KeyList, request: TailRequest, highWatermark: Offset): KeySelection | undefined {
     const { key, keyPrefix, newestOnly } = request;
     if (key === undefined && keyPrefix === undefined && newestOnly !== true) return undefined;
-    return new KeySelection(compactedKeys, request, highWatermark);
+    return new KeySelection(keys, request, highWatermark);
   }
 
-  private constructor(
-    compactedKeys: CompactedKeysApi,
-    request: TailRequest,
-    highWatermark: Offset,
-  ) {
+  private constructor(keys: KeyList, request: TailRequest, highWatermark: Offset) {
     const { keyPrefix = new Uint8Array(0), newestOnly = false } = request;
-    this.#compactedKeys = compactedKeys;
+    this.#keys = keys;
     this.#key = request.key;
     this.#prefix = keyPrefix;
     this.#newestOnly = newestOnly;
@@ -96,29 +88,29 @@ export class KeySelection {
 
   /** Returns the offset at which to read next. No record from `position` up to it is selected. */
   skip(position: Offset): Offset {
-    if (this.#mustList && this.#compactedKeys.position >= this.#highWatermark) this.#list();
+    if (this.#mustList && this.#keys.position >= this.#highWatermark) this.#list();
     while ((this.#listed.at(-1) ?? position) < position) this.#listed.pop();
     return this.#listed.at(-1) ?? (Math.max(position, this.#listedTo) as Offset);
   }
 
   #list(): void {
     this.#mustList = false;
-    const offsets = this.#compactedKeys.offsetsOf(this.#prefix);
+    const offsets = this.#keys.offsetsOf(this.#prefix);
     if (offsets === undefined) return;
     this.#listed = offsets.toReversed();
-    this.#listedTo = this.#compactedKeys.position;
+    this.#listedTo = this.#keys.position;
   }
 
   /** Removes from an answer the records that the tail does not want. */
   async select(answer: ReadAnswer, signal: AbortSignal): Promise<SelectedAnswer> {
     const bytes = frameBytes(answer);
     const nextOffset = answer.nextOffset ?? offsetAfterFrames(bytes);
-    const compactedKeys = this.#compactedKeys;
+    const keys = this.#keys;
     const newestOnly = this.#newestOnly;
 
     // The key index must include these records, and the later ones that replace or delete them.
     const neededTo = Math.max(nextOffset, this.#highWatermark) as Offset;
-    if (newestOnly) await compactedKeys.reached(neededTo, { signal });
+    if (newestOnly) await keys.reached(neededTo, { signal });
 
     let supersededTo: number | undefined;
     const supersededBelow = (end: number) => (supersededTo = Math.max(supersededTo ?? 0, end));
@@ -134,7 +126,7 @@ export class KeySelection {
       if (this.#key !== undefined && Buffer.compare(key, this.#key) !== 0) return false;
       if (!newestOnly) return true;
 
-      const newest = compactedKeys.newest(key);
+      const newest = keys.newestNow(key);
       if (newest === undefined || newest.isTombstone) return false;
       if (newest.offset > offset) supersededBelow(newest.offset + 1);
       return newest.offset === offset;

@@ -1,7 +1,8 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
-import { startsWith } from "../features/compaction/ordered-keys.ts";
+import { startsWith } from "../features/keys/compacted/ordered-keys.ts";
+import type { KeyHistory } from "../features/keys/keys-api.ts";
 import { bytesOfRun } from "../replica/reads/record-source.ts";
 import type { LastOfKeyResponse } from "../wire/messages/log-messages.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
@@ -40,13 +41,13 @@ export async function lastOfKey(
   before: number,
   signal: AbortSignal,
 ): Promise<LastOfKeyResponse> {
-  const { keyIndex } = context.log.replica();
+  const { history } = context.log.replica().keys;
   const isWanted: KeyTest = (found) => found !== undefined && Buffer.compare(found, key) === 0;
   const search = new BackwardSearch(context, isWanted, signal);
-  const indexedTo = keyIndex.isOn ? keyIndex.position : 0;
+  const indexedTo = history?.position ?? 0;
   const found =
-    before <= indexedTo
-      ? await search.inIndex(key, count, before)
+    history !== undefined && before <= indexedTo
+      ? await search.inIndex(history, key, count, before)
       : await search.inLog(count, indexedTo, before);
   return responseOf(context, found, count);
 }
@@ -95,12 +96,16 @@ class BackwardSearch {
     this.#signal = signal;
   }
 
-  async inIndex(key: Uint8Array, count: number, before: number): Promise<Found> {
-    const { keyIndex } = this.#context.log.replica();
+  async inIndex(
+    history: KeyHistory,
+    key: Uint8Array,
+    count: number,
+    before: number,
+  ): Promise<Found> {
     const limit = Math.min(count, MAX_INDEXED);
     const options = { signal: this.#signal };
     try {
-      const offsets = await keyIndex.offsetsBefore(key, before as Offset, limit, options);
+      const offsets = await history.offsetsBefore(key, before as Offset, limit, options);
       return { offsets, from: offsets.length < limit ? 0 : (offsets.at(-1) ?? before) };
     } catch (thrown) {
       // The node is rebuilding a file of the key index, so the search reads the log instead.

@@ -106,7 +106,7 @@ export async function* tailMessages(
   if (mayMissPartitions(context, consistency)) await learnPartitions(context);
   yield first;
 
-  const selection = KeySelection.of(replica.compactedKeys, request, highWatermark);
+  const selection = KeySelection.of(replica.keys.list, request, highWatermark);
   const history = KeyHistoryTail.of(context, replica, request, signal);
   const askedBytes = readBytes(request.maxBytes);
   const pageBytes = selection === undefined ? askedBytes : Math.min(askedBytes, MAX_SELECTED_BYTES);
@@ -214,7 +214,7 @@ function firstMessage(replica: ReplicaApi, request: TailRequest, ends: LogOffset
     });
   }
 
-  const keyIndexed = request.key === undefined ? undefined : replica.keyIndex.isOn;
+  const keyIndexed = request.key === undefined ? undefined : replica.keys.history !== undefined;
   return withoutRecords({
     highWatermark,
     logStartOffset,

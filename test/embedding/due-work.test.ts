@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../src/common/system-platform.ts";
 import { open, type OpenOptions } from "../../src/embedding/open.ts";
 import type { Client, Log } from "../../src/index.ts";
-import { CompactedKeys } from "../../src/features/compaction/compacted-keys.ts";
+import { CompactedKeys } from "../../src/features/keys/compacted/compacted-keys.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { SystemCompactionWorkers } from "../../src/server/system-compaction-workers.ts";
 import type { FullReplica } from "../../src/node/full-replica.ts";

@@ -17,10 +17,10 @@ const replicaOf = (log: LogApi): FullReplica => log.replica() as FullReplica;
 async function wokenByRecords(cluster: SmallCluster): Promise<readonly string[]> {
   await cluster.agreed();
   const spies = cluster.openLogs.flatMap((log) => {
-    const { compactedKeys, consumers, keyIndex, snapshotReceiver } = replicaOf(log);
+    const { consumers, keys, snapshotReceiver } = replicaOf(log);
     return Object.entries({
-      compactedKeys: vi.spyOn(compactedKeys, "applied"),
-      keyIndex: vi.spyOn(keyIndex, "applied"),
+      compactedKeys: vi.spyOn(keys.compacted, "applied"),
+      keyIndex: vi.spyOn(keys.indexed, "applied"),
       snapshotReceiver: vi.spyOn(snapshotReceiver, "discardBefore"),
       consumers: vi.spyOn(consumers, "announceHolds"),
     }).map(([name, spy]) => ({ name, spy: spy.mockClear() }));

@@ -1,19 +1,14 @@
 import { describe, expect, it } from "vitest";
 import { NODE_LIMITS } from "../../src/common/node-limits.ts";
 import { Offset } from "../../src/common/brand.ts";
-import { KeyReads } from "../../src/features/key-index/read-newest.ts";
+import { KeyReads } from "../../src/features/keys/read-newest.ts";
 import type { ServiceContext } from "../../src/service/context.ts";
 import { KeyDispatchers } from "../../src/service/key-dispatcher.ts";
 import { ReaderBudget, ReaderShare } from "../../src/service/reader-budget.ts";
 import { tailMessages } from "../../src/service/tail.ts";
 import type { TailRequest } from "../../src/wire/messages/log-messages.ts";
 import type { SmallCluster } from "../support/small-cluster.ts";
-import {
-  changeSettings,
-  put,
-  restartAll,
-  startIndexed,
-} from "../features/key-index/indexed-keys.ts";
+import { changeSettings, put, restartAll, startIndexed } from "../features/keys/indexed-keys.ts";
 
 /** Begins a tail of `key` at the leader. */
 async function tailOf(cluster: SmallCluster, key: string, given: Partial<TailRequest> = {}) {

@@ -28,8 +28,8 @@ describe("The search for the newest records of a key", () => {
     const { context } = cluster.services[0]!.log;
     const replica = context.log.replica();
     const read = vi.spyOn(replica.reader, "read");
-    const keyIndex = { isOn: true, position: 900, offsetsBefore: async () => [700, 5] };
-    vi.spyOn(context.log, "replica").mockReturnValue({ ...replica, keyIndex } as never);
+    const keys = { history: { position: 900, offsetsBefore: async () => [700, 5] } };
+    vi.spyOn(context.log, "replica").mockReturnValue({ ...replica, keys } as never);
     const step = await lastOfKey(context, KEY, 3, 900, signal);
     expect(step).toEqual({ count: 2, firstOffset: 5, searchedFrom: 0 });
     expect(read).not.toHaveBeenCalled();

@@ -5,7 +5,7 @@ import { LogError } from "../../src/common/errors.ts";
 import { seededRandom } from "../../src/common/platform.ts";
 import type { LogNode } from "../../src/node/node.ts";
 import type { LogReader } from "../../src/replica/reads/log-reader.ts";
-import { KeyReads } from "../../src/features/key-index/read-newest.ts";
+import { KeyReads } from "../../src/features/keys/read-newest.ts";
 import type { ServiceContext } from "../../src/service/context.ts";
 import { KeyDispatchers } from "../../src/service/key-dispatcher.ts";
 import { MAX_POSITION_DELAY_MS } from "../../src/service/position-pacer.ts";
@@ -13,7 +13,7 @@ import { ReaderBudget, ReaderShare } from "../../src/service/reader-budget.ts";
 import { tailMessages } from "../../src/service/tail.ts";
 import type { TailRequest, TailResponse } from "../../src/wire/messages/log-messages.ts";
 import type { SmallCluster } from "../support/small-cluster.ts";
-import { put, startIndexed } from "../features/key-index/indexed-keys.ts";
+import { put, startIndexed } from "../features/keys/indexed-keys.ts";
 
 /** A tail whose reader takes each message at once. */
 class OpenTail {

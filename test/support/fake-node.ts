@@ -43,8 +43,7 @@ import { FakePositionsApi } from "./fake-positions-api.ts";
 import { FakeMaintenance } from "./fake-maintenance.ts";
 import { fakeStatus } from "./fake-status.ts";
 import type { ReplicaApi } from "../../src/features/replica-api.ts";
-import type { KeyIndexApi } from "../../src/features/key-index/key-index-api.ts";
-import type { CompactedKeysApi } from "../../src/features/compaction/compacted-keys-api.ts";
+import type { KeyList } from "../../src/features/keys/keys-api.ts";
 
 type Settle = (result: AppendAck | LogError) => void;
 
@@ -125,8 +124,12 @@ export class FakeNode implements NodeApi, LogApi {
   };
   /** Called when a reader waits until the node knows all keys below an offset. */
   keysAsked = async (_below: Offset): Promise<void> => undefined;
-  readonly compactedKeys: CompactedKeysApi = {
-    newest: (key) => {
+  readonly keys: KeyList = {
+    newest: async (key, end) => {
+      await this.keysAsked(end);
+      return this.keys.newestNow(key);
+    },
+    newestNow: (key) => {
       const committed = this.frames.slice(0, this.committed).flatMap(frameRecords);
       const found = committed.findLast((record) => record.key && !Buffer.compare(record.key, key));
       return found && { offset: Offset(found.offset), isTombstone: found.value === undefined };
@@ -172,8 +175,7 @@ export class FakeNode implements NodeApi, LogApi {
         logTimeMs: () => undefined,
       } as unknown as ReplicaApi["queues"],
       reader: this,
-      compactedKeys: this.compactedKeys,
-      keyIndex: { isOn: false } as KeyIndexApi,
+      keys: { ...this.keys, history: undefined, list: this.keys },
       settings: this.maintenance.settings,
       maintenance: this.maintenance,
       members: this.members,

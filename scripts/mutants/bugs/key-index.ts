@@ -11,7 +11,7 @@ export const KEY_INDEX_BUGS: readonly Mutant[] = [
     breaks: "A history lacks old records, so the state that a program builds from it is wrong.",
     edits: [
       {
-        file: "features/key-index/indexed-keys.ts",
+        file: "features/keys/history/indexed-keys.ts",
         find: "if (found === ON_DISK) isComplete = false;",
         replace: "if (found === ON_DISK) isComplete = true;",
       },
@@ -25,7 +25,7 @@ export const KEY_INDEX_BUGS: readonly Mutant[] = [
     breaks: "Appends to an unchanged key are refused, and stale ones are written.",
     edits: [
       {
-        file: "features/key-index/indexed-keys.ts",
+        file: "features/keys/history/indexed-keys.ts",
         find: "const file = this.files[at] as KeyFile;",
         replace: "const file = this.files.at(-1 - at) as KeyFile;",
       },

@@ -300,9 +300,9 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
     breaks: "A client reads the old value of a key after the new one was acknowledged.",
     edits: [
       {
-        file: "features/key-index/read-newest.ts",
-        find: "await compactedKeys.reached(end, options);",
-        replace: "void end;",
+        file: "features/keys/read-newest.ts",
+        find: "await keys.newest(key, end, options)",
+        replace: "await keys.newest(key, Math.min(end, keys.position) as Offset, options)",
       },
     ],
     simulation: { fixed: COMPACTED },

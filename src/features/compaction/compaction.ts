@@ -4,7 +4,7 @@ import type { Replica } from "../../replica/replica.ts";
 import type { Cleaner, RetentionPolicy } from "../../replica/truncation/retention-policy.ts";
 import type { FeatureContext } from "../context.ts";
 import type { StoppedState } from "../state-machine/stopped-state.ts";
-import type { CompactedKeys } from "./compacted-keys.ts";
+import type { CompactedKeys } from "../keys/compacted/compacted-keys.ts";
 import { Compactor } from "./compactor.ts";
 import { PurgeDeadline } from "./purge-deadline.ts";
 import { Purges } from "./purges.ts";

@@ -13,7 +13,7 @@ import type { CompactionCounters, CompactionOutcome } from "../../storage/compac
 import type { SegmentStatus } from "../../storage/types.ts";
 import type { CleaningJob } from "../cleaning-queue.ts";
 import type { FeatureContext } from "../context.ts";
-import type { CompactedKeys } from "./compacted-keys.ts";
+import type { CompactedKeys } from "../keys/compacted/compacted-keys.ts";
 
 /** A compaction that did not fit is tried again when the free space has grown by this factor. */
 const MORE_ROOM = 1.1;

@@ -6,7 +6,7 @@ import type { Replica } from "../../replica/replica.ts";
 import type { RetentionPolicy } from "../../replica/truncation/retention-policy.ts";
 import { decideRetention } from "../../replica/truncation/retention.ts";
 import { deletes } from "../../statemachine/settings.ts";
-import type { CompactedKeys } from "../compaction/compacted-keys.ts";
+import type { CompactedKeys } from "../keys/compacted/compacted-keys.ts";
 import type { Purges } from "../compaction/purges.ts";
 import type { FeatureContext } from "../context.ts";
 import type { Queues } from "../queues/queues.ts";

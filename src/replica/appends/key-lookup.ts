@@ -5,16 +5,16 @@ import type { ProposedEntry } from "../replica-context.ts";
 
 /** Finds the newest committed record of a key for a condition, which cannot wait for the answer. */
 export interface KeyLookup {
-  newest(key: Uint8Array): NewestRecord | LogError | undefined;
-  /** Returns an error if `newest` does not know all records below `offset`. */
+  newestNow(key: Uint8Array): NewestRecord | LogError | undefined;
+  /** Returns an error if `newestNow` does not know all records below `offset`. */
   problem(offset: Offset): LogError | undefined;
-  /** Whether `newest` knows them. This is cheaper than `problem`, which creates an error. */
+  /** Whether `newestNow` knows them. This is cheaper than `problem`, which creates an error. */
   hasReached(offset: Offset): boolean;
   unlessTrimmed(record: NewestRecord): NewestRecord | undefined;
   /**
-   * Reads from the disk what `newest` needs for the append at `at` and the next ones. Returns
+   * Reads from the disk what `newestNow` needs for the append at `at` and the next ones. Returns
    * undefined if that append need not wait.
-   * @param isAsked whether `newest` will be asked for a key
+   * @param isAsked whether `newestNow` will be asked for a key
    */
   load?(
     appends: readonly ProposedEntry[],
@@ -29,7 +29,7 @@ const noIndex = (): LogError => new LogError("INVALID_ARGUMENT", "this log has n
 
 /** A plain log refuses conditions on keys. */
 export const NO_KEYS: KeyLookup = {
-  newest: noIndex,
+  newestNow: noIndex,
   problem: noIndex,
   hasReached: () => false,
   unlessTrimmed: (record) => record,

@@ -74,7 +74,7 @@ export class StampedKeys {
     const name = keyName(key);
     const stamped = this.#newer.get(name) ?? this.#older.get(name);
     if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);
-    return this.#index.problem(this.#from) ?? this.#index.newest(key);
+    return this.#index.problem(this.#from) ?? this.#index.newestNow(key);
   }
 }
 

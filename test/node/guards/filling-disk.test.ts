@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { claimSpace, type IndexContext } from "../../../src/features/key-index/index-context.ts";
+import { claimSpace, type IndexContext } from "../../../src/features/keys/history/index-context.ts";
 import type { SimHost } from "../../../src/testing/sim/cluster/host.ts";
 import { leaveFree } from "../../../src/testing/sim/faults/disk-faults.ts";
 import { lowBytes } from "../../../src/testing/sim/options.ts";

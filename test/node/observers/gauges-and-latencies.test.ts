@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { LogIndex, Offset } from "../../../src/common/brand.ts";
-import { addCompactedKeysGauge } from "../../../src/features/compaction/compacted-keys.ts";
+import { addCompactedKeysGauge } from "../../../src/features/keys/compacted/compacted-keys.ts";
 import { addGroupGauges } from "../../../src/features/groups/group-gauges.ts";
 import { NodeMetrics } from "../../../src/replica/observers/metrics/metrics.ts";
 import { addNodeGauges } from "../../../src/node/observers/node-gauges.ts";

@@ -4,7 +4,7 @@ import type { LogNode } from "../../../src/node/node.ts";
 import type { ProposalQueue } from "../../../src/replica/appends/proposals.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
-import { put } from "../../features/key-index/indexed-keys.ts";
+import { put } from "../../features/keys/indexed-keys.ts";
 
 interface Sent {
   readonly key: string;

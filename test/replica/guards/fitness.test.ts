@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { FRAME_HEADER_BYTES } from "../../../src/common/frame.ts";
-import { KeyIndexMonitor } from "../../../src/features/key-index/committed-keys.ts";
+import { KeyIndexMonitor } from "../../../src/features/keys/keys.ts";
 import { FIT, UNFIT_CAUSES } from "../../../src/raft/fitness.ts";
 import type { LocalLog } from "../../../src/node/local-log.ts";
 import type { LogApi } from "../../../src/node/node-api.ts";

@@ -233,12 +233,12 @@ describe("an entry of a sealed segment that no node has intact", () => {
     const leader = await cluster.leader();
     await cluster.simulation.runFor(1000);
     await expect(
-      cluster.result(leader.defaultLog.replica().compactedKeys.reached(Offset(60))),
+      cluster.result(leader.defaultLog.replica().keys.list.reached(Offset(60))),
     ).rejects.toMatchObject(CORRUPT);
     await cluster.result(leader.defaultLog.replica().maintenance.trim(Offset(20)));
     await cluster.simulation.runFor(1000);
-    await cluster.result(leader.defaultLog.replica().compactedKeys.reached(Offset(60)));
-    expect(leader.defaultLog.replica().compactedKeys.newest(Buffer.from("k3"))).toMatchObject({
+    await cluster.result(leader.defaultLog.replica().keys.list.reached(Offset(60)));
+    expect(leader.defaultLog.replica().keys.list.newestNow(Buffer.from("k3"))).toMatchObject({
       offset: 59,
     });
   });

@@ -3,8 +3,8 @@ import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import type { LogNode } from "../../../src/node/node.ts";
 import type { AppendAck } from "../../../src/replica/appends/append-api.ts";
-import { HistoryReader } from "../../../src/features/key-index/read-history.ts";
-import { KeyReads } from "../../../src/features/key-index/read-newest.ts";
+import { HistoryReader } from "../../../src/features/keys/history/read-history.ts";
+import { KeyReads, readNewest } from "../../../src/features/keys/read-newest.ts";
 import type { SimHost } from "../../../src/testing/sim/cluster/host.ts";
 import type { LogSettings } from "../../../src/statemachine/settings.ts";
 import { frameRecords } from "../../../src/wire/records/frame-records.ts";
@@ -36,7 +36,7 @@ export async function changeSettings(
 export async function untilIndexed(cluster: SmallCluster): Promise<void> {
   await cluster.agreed();
   await cluster.until("all keys are indexed", () =>
-    cluster.openLogs.every((log) => log.replica().keyIndex.position >= log.status().highWatermark),
+    cluster.openLogs.every((log) => log.replica().keys.position >= log.status().highWatermark),
   );
 }
 
@@ -49,10 +49,17 @@ export async function restartAll(cluster: SmallCluster, between?: () => void): P
   const isUp = () => cluster.nodes.length === 3 && cluster.openLogs.every((log) => log.healthy);
   await cluster.until("all take part", isUp);
   await cluster.agreed();
-  if (cluster.openLogs.some((log) => log.replica().keyIndex.isOn)) await untilIndexed(cluster);
+  if (cluster.openLogs.some((log) => log.replica().keys.history)) await untilIndexed(cluster);
 }
 
-export function keyReader(cluster: SmallCluster, node: LogNode, key: string): HistoryReader {
+/** Reads the newest record of a key from what the node has. */
+export async function newestOf(cluster: SmallCluster, node: LogNode, key: string) {
+  const reads = new KeyReads(cluster.host(node.nodeId).process.scheduler);
+  const reading = readNewest(node.defaultLog.replica(), reads, Buffer.from(key), "local", {});
+  return (await cluster.result(reading)).frame;
+}
+
+function keyReader(cluster: SmallCluster, node: LogNode, key: string): HistoryReader {
   const reads = new KeyReads(cluster.host(node.nodeId).process.scheduler);
   return new HistoryReader(node.defaultLog.replica(), reads, Buffer.from(key), {});
 }
@@ -83,8 +90,7 @@ export async function expectRightIndex(cluster: SmallCluster): Promise<void> {
     for (const key of new Set(["absent", "k0", ...records.flatMap((one) => one.key ?? [])])) {
       const offsets = records.filter((one) => one.key === key).map(({ offset }) => offset);
       expect(await historyOf(cluster, node, key), `${key} on ${node.nodeId}`).toEqual(offsets);
-      const end = node.defaultLog.status().highWatermark;
-      const newest = await cluster.result(keyReader(cluster, node, key).newest(end));
+      const newest = await newestOf(cluster, node, key);
       expect(newest?.header.baseOffset).toBe(offsets.at(-1));
     }
   }

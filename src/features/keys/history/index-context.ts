@@ -1,18 +1,18 @@
 import { crc32 } from "node:zlib";
-import { LogError } from "../../common/errors.ts";
-import type { LogReader } from "../../replica/reads/log-reader.ts";
-import { FileCorruption } from "../../storage/compaction/types.ts";
-import { IoError } from "../../storage/disk/file-system.ts";
+import { LogError } from "../../../common/errors.ts";
+import type { LogReader } from "../../../replica/reads/log-reader.ts";
+import { FileCorruption } from "../../../storage/compaction/types.ts";
+import { IoError } from "../../../storage/disk/file-system.ts";
 import {
   type KeyFile,
   keyFileBytes,
   type KeyRange,
   PairCursor,
-} from "../../storage/keys/key-file.ts";
-import type { KeyFolder } from "../../storage/keys/key-folder.ts";
-import { mergePairs } from "../../storage/keys/key-merge.ts";
-import { compactionOf } from "../compaction/compacted-keys.ts";
-import type { FeatureContext } from "../context.ts";
+} from "../../../storage/keys/key-file.ts";
+import type { KeyFolder } from "../../../storage/keys/key-folder.ts";
+import { mergePairs } from "../../../storage/keys/key-merge.ts";
+import { compactionOf } from "../compacted/compacted-keys.ts";
+import type { FeatureContext } from "../../context.ts";
 import type { IndexedKeys } from "./indexed-keys.ts";
 import type { KeyHashers } from "./key-hashers.ts";
 

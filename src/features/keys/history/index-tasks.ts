@@ -1,8 +1,8 @@
-import { Offset } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
-import { Sequencer } from "../../common/promises.ts";
-import { BackgroundTask, type Failure } from "../../replica/background-task.ts";
-import { filesToMerge } from "../../storage/keys/key-merge.ts";
+import { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { Sequencer } from "../../../common/promises.ts";
+import { BackgroundTask, type Failure } from "../../../replica/background-task.ts";
+import { filesToMerge } from "../../../storage/keys/key-merge.ts";
 import { IndexBuilder } from "./index-builder.ts";
 import { type IndexContext, isFault, writeMerged } from "./index-context.ts";
 import { RemoteKeys } from "./remote-keys.ts";

@@ -1,33 +1,33 @@
-import { Offset } from "../../common/brand.ts";
-import type { Holder } from "../../common/budget.ts";
-import { LogError, withoutHint } from "../../common/errors.ts";
+import { Offset } from "../../../common/brand.ts";
+import type { Holder } from "../../../common/budget.ts";
+import { LogError, withoutHint } from "../../../common/errors.ts";
 import {
   FRAME_HEADER_BYTES,
   frameLengthAt,
   headerBaseOffsetAt,
   isDataAt,
   viewOf,
-} from "../../common/frame.ts";
-import { type Problem, problemsOf } from "../../common/problems.ts";
-import { BackgroundTask } from "../../replica/background-task.ts";
-import type { Feature } from "../../replica/feature.ts";
-import { readersOf } from "../../replica/observers/metrics/computed-metrics.ts";
-import type { NodeMetrics } from "../../replica/observers/metrics/metrics.ts";
+} from "../../../common/frame.ts";
+import { type Problem, problemsOf } from "../../../common/problems.ts";
+import { BackgroundTask } from "../../../replica/background-task.ts";
+import type { Feature } from "../../../replica/feature.ts";
+import { readersOf } from "../../../replica/observers/metrics/computed-metrics.ts";
+import type { NodeMetrics } from "../../../replica/observers/metrics/metrics.ts";
 import {
   HighWatermarkWaiters,
   awaitHighWatermark,
-} from "../../replica/reads/high-watermark-waiters.ts";
-import type { LogReader } from "../../replica/reads/log-reader.ts";
-import type { CallOptions, NewestRecord } from "../../replica/reads/read-api.ts";
-import { bytesOfRun } from "../../replica/reads/record-source.ts";
-import { compacts } from "../../statemachine/settings.ts";
-import type { FrameRun } from "../../storage/types.ts";
-import { splitBatch } from "../../wire/records/record-batch.ts";
-import type { FeatureContext } from "../context.ts";
+} from "../../../replica/reads/high-watermark-waiters.ts";
+import type { LogReader } from "../../../replica/reads/log-reader.ts";
+import type { CallOptions, NewestRecord } from "../../../replica/reads/read-api.ts";
+import { bytesOfRun } from "../../../replica/reads/record-source.ts";
+import { compacts } from "../../../statemachine/settings.ts";
+import type { FrameRun } from "../../../storage/types.ts";
+import { splitBatch } from "../../../wire/records/record-batch.ts";
+import type { FeatureContext } from "../../context.ts";
 import type { KeyBudgets } from "../key-budgets.ts";
 import { NewestRecords } from "./newest-records.ts";
 import { OrderedKeys } from "./ordered-keys.ts";
-import type { CompactedKeysApi } from "./compacted-keys-api.ts";
+import type { KeyList } from "../keys-api.ts";
 
 /**
  * The maximum number of keys of one prefix that are looked up in the index. More keys would take
@@ -56,7 +56,7 @@ type Reader = Pick<LogReader, "isReadable" | "logStartOffset" | "read">;
  * read everything that the compaction covers. The index is rebuilt if files from another node
  * replace records that it had not read yet.
  */
-export class CompactedKeys implements Feature, CompactedKeysApi {
+export class CompactedKeys implements Feature, KeyList {
   readonly #context: FeatureContext;
   readonly #reader: Reader;
   readonly #caughtUp: () => void;
@@ -147,7 +147,16 @@ export class CompactedKeys implements Feature, CompactedKeysApi {
     if (this.#position < state.highWatermark) this.#task.wake();
   }
 
-  newest(key: Uint8Array): NewestRecord | undefined {
+  async newest(
+    key: Uint8Array,
+    end: Offset,
+    options: CallOptions,
+  ): Promise<NewestRecord | undefined> {
+    await this.reached(end, options);
+    return this.newestNow(key);
+  }
+
+  newestNow(key: Uint8Array): NewestRecord | undefined {
     return this.unlessTrimmed(this.#records?.get(key));
   }
 
@@ -156,7 +165,7 @@ export class CompactedKeys implements Feature, CompactedKeysApi {
     if (keys === undefined) return undefined;
     const offsets = new Set<Offset>();
     for (const key of keys) {
-      const newest = this.newest(key);
+      const newest = this.newestNow(key);
       if (newest?.isTombstone === false) offsets.add(newest.offset);
     }
     return [...offsets].sort((a, b) => a - b);
@@ -179,7 +188,7 @@ export class CompactedKeys implements Feature, CompactedKeysApi {
     if (later !== undefined) throw later;
   }
 
-  /** Returns an error if `newest` does not know all records below `offset`. */
+  /** Returns an error if the index does not know all records below `offset`. */
   problem(offset: Offset): LogError | undefined {
     if (this.#records !== undefined) {
       return this.#position < offset ? (this.#lost ?? notRead(offset)) : undefined;

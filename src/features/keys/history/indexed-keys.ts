@@ -1,12 +1,12 @@
-import { assert } from "../../common/assert.ts";
-import { Offset } from "../../common/brand.ts";
-import type { NewestRecord } from "../../replica/reads/read-api.ts";
-import type { KeyFile } from "../../storage/keys/key-file.ts";
-import type { KeyDigest } from "../../storage/keys/key-pairs.ts";
-import { type KeySearch, ON_DISK } from "../../storage/keys/key-search.ts";
-import { KeyTable } from "../../storage/keys/key-table.ts";
+import { assert } from "../../../common/assert.ts";
+import { Offset } from "../../../common/brand.ts";
+import type { NewestRecord } from "../../../replica/reads/read-api.ts";
+import type { KeyFile } from "../../../storage/keys/key-file.ts";
+import type { KeyDigest } from "../../../storage/keys/key-pairs.ts";
+import { type KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
+import { KeyTable } from "../../../storage/keys/key-table.ts";
 import type { KeyHasher, KeyHashers } from "./key-hashers.ts";
-import type { KeyOffsets } from "./key-index-api.ts";
+import type { KeyOffsets } from "../keys-api.ts";
 
 /**
  * The pairs of all records from `from` up to `end`, without a gap: the older ones in files, and the

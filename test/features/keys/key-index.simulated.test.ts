@@ -6,7 +6,7 @@ import {
   changeSettings,
   expectRightIndex,
   keyFilesOf,
-  keyReader,
+  newestOf,
   outcomeOf,
   put,
   restartAll,
@@ -78,7 +78,7 @@ describe("a log with key.index", () => {
     await expectRightIndex(cluster);
     expect(cluster.traced("snapshot.installed").length).toBe(1);
     const node = absent.node as LogNode;
-    expect(await cluster.result(keyReader(cluster, node, "k9").newest(Offset(1)))).toBeUndefined();
+    expect(await newestOf(cluster, node, "k9")).toBeUndefined();
   });
 
   it("forgets trimmed records, and deletes their files", async () => {

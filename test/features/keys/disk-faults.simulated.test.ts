@@ -10,7 +10,7 @@ import {
   changeSettings,
   expectRightIndex,
   keyFilesOf,
-  keyReader,
+  newestOf,
   outcomeOf,
   put,
   restartAll,
@@ -155,7 +155,7 @@ describe("the key index on a failing disk", () => {
     disk.fault({ operation: "write", path: KEY_FILES, effect: "hang" });
     await changeSettings(cluster, { keyIndex: true });
     await cluster.fill(1);
-    const newest = cluster.result(keyReader(cluster, leader, "k0").newest(Offset(41)));
+    const newest = newestOf(cluster, leader, "k0");
     await expect(newest).rejects.toMatchObject({ code: "UNAVAILABLE" });
     expect(outcomeOf(await cluster.result(put(leader, ["k39"], null)))).toContain("UNAVAILABLE");
   });

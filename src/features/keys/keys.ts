@@ -4,13 +4,14 @@ import type { UnfitCause } from "../../raft/index.ts";
 import type { KeyLookup } from "../../replica/appends/key-lookup.ts";
 import type { Feature } from "../../replica/feature.ts";
 import type { LogReader } from "../../replica/reads/log-reader.ts";
-import type { NewestRecord } from "../../replica/reads/read-api.ts";
+import type { CallOptions, NewestRecord } from "../../replica/reads/read-api.ts";
 import type { ProposedEntry } from "../../replica/replica-context.ts";
 import { type KeySearch, ON_DISK } from "../../storage/keys/key-search.ts";
 import { recordOfBatch } from "../../wire/records/record-batch.ts";
-import type { CompactedKeys } from "../compaction/compacted-keys.ts";
+import { CompactedKeys } from "./compacted/compacted-keys.ts";
 import type { FeatureContext } from "../context.ts";
-import type { KeyIndex } from "./key-index.ts";
+import { KeyIndex } from "./history/key-index.ts";
+import type { KeyHistory, KeyList, KeysApi } from "./keys-api.ts";
 
 /** The appends whose keys are read from the disk together. */
 const APPENDS_AT_ONCE = 128;
@@ -24,14 +25,14 @@ const LOOK_AHEAD = 1024;
 const LONGEST_LOAD_MS = 1000;
 
 /**
- * Answers conditions on keys from the index of a compacted log, or from that of a log with
- * `key.index`. At most one of them is in use.
+ * Answers reads and conditions by key from the index of a compacted log, or from that of a log with
+ * `key.index`. At most one of them is in use, and only this class chooses it.
  */
-export class CommittedKeys implements Feature, KeyLookup {
+export class Keys implements Feature, KeyLookup, KeysApi {
   readonly keys: KeyLookup = this;
+  readonly compacted: CompactedKeys;
+  readonly indexed: KeyIndex;
   readonly #context: FeatureContext;
-  readonly #compactedKeys: CompactedKeys;
-  readonly #keyIndex: KeyIndex;
   readonly #reader: Pick<LogReader, "isReadable">;
   readonly #monitor = new KeyIndexMonitor();
   /** Holds the blocks that were loaded for the next appends. */
@@ -44,20 +45,32 @@ export class CommittedKeys implements Feature, KeyLookup {
    */
   #prefetched = 0;
 
-  constructor(
-    context: FeatureContext,
-    compactedKeys: CompactedKeys,
-    keyIndex: KeyIndex,
-    reader: Pick<LogReader, "isReadable">,
-  ) {
+  /** @param caughtUp called when a compaction that has waited for the index may start */
+  constructor(context: FeatureContext, reader: LogReader, caughtUp: () => void) {
     this.#context = context;
-    this.#compactedKeys = compactedKeys;
-    this.#keyIndex = keyIndex;
+    this.compacted = new CompactedKeys(context, reader, caughtUp);
+    this.indexed = new KeyIndex(context, reader);
     this.#reader = reader;
   }
 
   get #index(): CompactedKeys | KeyIndex {
-    return this.#keyIndex.isOn ? this.#keyIndex : this.#compactedKeys;
+    return this.indexed.isOn ? this.indexed : this.compacted;
+  }
+
+  get position(): Offset {
+    return this.#index.position;
+  }
+
+  get history(): KeyHistory | undefined {
+    return this.indexed.isOn ? this.indexed : undefined;
+  }
+
+  get list(): KeyList {
+    return this.compacted;
+  }
+
+  newest(key: Uint8Array, end: Offset, options: CallOptions): Promise<NewestRecord | undefined> {
+    return this.#index.newest(key, end, options);
   }
 
   unfitCauses(): readonly UnfitCause[] {
@@ -77,12 +90,12 @@ export class CommittedKeys implements Feature, KeyLookup {
   }
 
   unlessTrimmed(record: NewestRecord): NewestRecord | undefined {
-    return this.#compactedKeys.unlessTrimmed(record);
+    return this.compacted.unlessTrimmed(record);
   }
 
-  newest(key: Uint8Array): NewestRecord | LogError | undefined {
-    if (!this.#keyIndex.isOn) return this.#compactedKeys.newest(key);
-    const found = this.#keyIndex.newestNow(key, this.#keyIndex.search(this.#search));
+  newestNow(key: Uint8Array): NewestRecord | LogError | undefined {
+    if (!this.indexed.isOn) return this.compacted.newestNow(key);
+    const found = this.indexed.newestNow(key, this.indexed.search(this.#search));
     return found === ON_DISK ? NOT_LOADED : found;
   }
 
@@ -95,7 +108,7 @@ export class CommittedKeys implements Feature, KeyLookup {
     at: number,
     isAsked: (key: Uint8Array) => boolean,
   ): Promise<void> | undefined {
-    const history = this.#keyIndex;
+    const history = this.indexed;
     const first = appends[at] as ProposedEntry;
     if (!history.isOn) return undefined;
 

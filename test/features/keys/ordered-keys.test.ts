@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { OrderedKeys } from "../../../src/features/compaction/ordered-keys.ts";
+import { OrderedKeys } from "../../../src/features/keys/compacted/ordered-keys.ts";
 import { keyName } from "../../../src/wire/records/key-condition.ts";
 
 /** Ordered keys beside a set of those that are known. */

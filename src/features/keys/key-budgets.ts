@@ -1,6 +1,6 @@
-import { Budget } from "../common/budget.ts";
-import type { NodeLimits } from "../common/node-limits.ts";
-import { Semaphore } from "../common/semaphore.ts";
+import { Budget } from "../../common/budget.ts";
+import type { NodeLimits } from "../../common/node-limits.ts";
+import { Semaphore } from "../../common/semaphore.ts";
 
 /** The maximum number of keys that a node indexes, in all its logs. They take at most 170 MB. */
 export const MAX_INDEXED_KEYS = 1 << 22;

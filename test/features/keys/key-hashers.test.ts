@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { DEFAULT_LOG } from "../../../src/common/log-id.ts";
-import { KeyHashers } from "../../../src/features/key-index/key-hashers.ts";
+import { KeyHashers } from "../../../src/features/keys/history/key-hashers.ts";
 import type { ReplicaContext } from "../../../src/replica/replica-context.ts";
 import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { testKey } from "../../support/encryption.ts";

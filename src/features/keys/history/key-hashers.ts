@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
-import type { KeyDigest } from "../../storage/keys/key-pairs.ts";
-import { KeyHash } from "../compaction/newest-records.ts";
-import type { FeatureContext } from "../context.ts";
+import type { KeyDigest } from "../../../storage/keys/key-pairs.ts";
+import { KeyHash } from "../compacted/newest-records.ts";
+import type { FeatureContext } from "../../context.ts";
 
 /** A hash function for the keys of records. */
 export interface KeyHasher {

@@ -1,6 +1,6 @@
-import { partitionPoint } from "../../common/binary-search.ts";
-import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../wire/codecs/protobuf.ts";
-import { keyName } from "../../wire/records/key-condition.ts";
+import { partitionPoint } from "../../../common/binary-search.ts";
+import { ProtoReader, varintSize, writeBytes, writeVarint } from "../../../wire/codecs/protobuf.ts";
+import { keyName } from "../../../wire/records/key-condition.ts";
 
 /** A page is split when its keys take more bytes than this. */
 const PAGE_BYTES = 4096;

@@ -1,24 +1,24 @@
-import { Offset } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
-import { type Problem, problemsOf } from "../../common/problems.ts";
-import type { Feature } from "../../replica/feature.ts";
-import { readersOf } from "../../replica/observers/metrics/computed-metrics.ts";
-import type { NodeMetrics } from "../../replica/observers/metrics/metrics.ts";
+import { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { type Problem, problemsOf } from "../../../common/problems.ts";
+import type { Feature } from "../../../replica/feature.ts";
+import { readersOf } from "../../../replica/observers/metrics/computed-metrics.ts";
+import type { NodeMetrics } from "../../../replica/observers/metrics/metrics.ts";
 import {
   HighWatermarkWaiters,
   awaitHighWatermark,
-} from "../../replica/reads/high-watermark-waiters.ts";
-import type { CallOptions, NewestRecord } from "../../replica/reads/read-api.ts";
-import { join, KEYS_DIRECTORY } from "../../storage/disk/layout.ts";
-import type { KeyFile } from "../../storage/keys/key-file.ts";
-import { KeyFolder } from "../../storage/keys/key-folder.ts";
-import { KeySearch, ON_DISK } from "../../storage/keys/key-search.ts";
-import type { FeatureContext } from "../context.ts";
+} from "../../../replica/reads/high-watermark-waiters.ts";
+import type { CallOptions, NewestRecord } from "../../../replica/reads/read-api.ts";
+import { join, KEYS_DIRECTORY } from "../../../storage/disk/layout.ts";
+import type { KeyFile } from "../../../storage/keys/key-file.ts";
+import { KeyFolder } from "../../../storage/keys/key-folder.ts";
+import { KeySearch, ON_DISK } from "../../../storage/keys/key-search.ts";
+import type { FeatureContext } from "../../context.ts";
 import { compactionId, type IndexContext, isFault } from "./index-context.ts";
 import { IndexTasks } from "./index-tasks.ts";
 import { IndexedKeys } from "./indexed-keys.ts";
 import { KeyHashers } from "./key-hashers.ts";
-import type { KeyIndexApi, KeyOffsets } from "./key-index-api.ts";
+import type { KeyHistory, KeyOffsets } from "../keys-api.ts";
 
 /** A failure that lasts this long needs an operator. */
 const LASTING_MS = 10_000;
@@ -44,7 +44,7 @@ export interface KeyIndexStatistics {
  * only committed records, so a truncation never concerns it. When it cannot trust a file any more,
  * it begins again with the other files, and refuses to answer until it has closed the gap.
  */
-export class KeyIndex implements Feature, KeyIndexApi {
+export class KeyIndex implements Feature, KeyHistory {
   readonly #context: FeatureContext;
   readonly #reader: IndexContext["reader"];
   readonly #folder: KeyFolder;

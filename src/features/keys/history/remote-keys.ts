@@ -1,15 +1,15 @@
-import type { Offset } from "../../common/brand.ts";
+import type { Offset } from "../../../common/brand.ts";
 import {
   isObjectOf,
   keysObjectOf,
   objectFolder,
   type RemoteSegment,
-} from "../../common/remote-segment.ts";
-import { within } from "../../common/scope.ts";
-import { FileCorruption } from "../../storage/compaction/types.ts";
-import { type KeyFile, verifyKeyFile } from "../../storage/keys/key-file.ts";
-import type { KeySpan } from "../../storage/keys/key-folder.ts";
-import type { RemoteStore } from "../../storage/remote/remote-store.ts";
+} from "../../../common/remote-segment.ts";
+import { within } from "../../../common/scope.ts";
+import { FileCorruption } from "../../../storage/compaction/types.ts";
+import { type KeyFile, verifyKeyFile } from "../../../storage/keys/key-file.ts";
+import type { KeySpan } from "../../../storage/keys/key-folder.ts";
+import type { RemoteStore } from "../../../storage/remote/remote-store.ts";
 import { type IndexContext, claimSpace, writeMerged } from "./index-context.ts";
 
 const PIECE_BYTES = 4 << 20;

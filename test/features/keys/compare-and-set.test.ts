@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { Offset } from "../../../src/common/brand.ts";
 import { LogError } from "../../../src/common/errors.ts";
 import { type Frame, payloadOf } from "../../../src/common/frame.ts";
-import { KeyReads, readNewest } from "../../../src/features/key-index/read-newest.ts";
+import { KeyReads, readNewest } from "../../../src/features/keys/read-newest.ts";
 import type { AppendAck } from "../../../src/replica/appends/append-api.ts";
 import type { LogNode } from "../../../src/node/node.ts";
 import { decodeRecordBatch, encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";

@@ -1,5 +1,5 @@
-import { Offset } from "../../common/brand.ts";
-import type { Holder } from "../../common/budget.ts";
+import { Offset } from "../../../common/brand.ts";
+import type { Holder } from "../../../common/budget.ts";
 import {
   FRAME_HEADER_BYTES,
   frameLengthAt,
@@ -9,16 +9,16 @@ import {
   headerTimestampAt,
   isDataAt,
   viewOf,
-} from "../../common/frame.ts";
-import { within } from "../../common/scope.ts";
-import { bytesOfRun } from "../../replica/reads/record-source.ts";
-import { segmentLimit } from "../../statemachine/settings.ts";
-import { FileCorruption } from "../../storage/compaction/types.ts";
-import { IoError } from "../../storage/disk/file-system.ts";
-import type { KeyFile, LastEntry } from "../../storage/keys/key-file.ts";
-import type { KeySpan } from "../../storage/keys/key-folder.ts";
-import { encodePairs } from "../../storage/keys/key-merge.ts";
-import { splitBatch } from "../../wire/records/record-batch.ts";
+} from "../../../common/frame.ts";
+import { within } from "../../../common/scope.ts";
+import { bytesOfRun } from "../../../replica/reads/record-source.ts";
+import { segmentLimit } from "../../../statemachine/settings.ts";
+import { FileCorruption } from "../../../storage/compaction/types.ts";
+import { IoError } from "../../../storage/disk/file-system.ts";
+import type { KeyFile, LastEntry } from "../../../storage/keys/key-file.ts";
+import type { KeySpan } from "../../../storage/keys/key-folder.ts";
+import { encodePairs } from "../../../storage/keys/key-merge.ts";
+import { splitBatch } from "../../../wire/records/record-batch.ts";
 import { type IndexContext, claimSpace } from "./index-context.ts";
 import type { RemoteKeys } from "./remote-keys.ts";
 

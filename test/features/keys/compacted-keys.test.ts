@@ -5,15 +5,14 @@ import { encodeFrame } from "../../../src/common/frame.ts";
 import { NODE_LIMITS } from "../../../src/common/node-limits.ts";
 import { randomInteger, seededRandom } from "../../../src/common/platform.ts";
 import { systemScheduler } from "../../../src/common/system-platform.ts";
-import { keyBudgets } from "../../../src/features/key-budgets.ts";
-import { CompactedKeys } from "../../../src/features/compaction/compacted-keys.ts";
-import { KeyHash, NewestRecords } from "../../../src/features/compaction/newest-records.ts";
-import { KeyReads, readNewest } from "../../../src/features/key-index/read-newest.ts";
+import { keyBudgets } from "../../../src/features/keys/key-budgets.ts";
+import { CompactedKeys } from "../../../src/features/keys/compacted/compacted-keys.ts";
+import { KeyHash, NewestRecords } from "../../../src/features/keys/compacted/newest-records.ts";
+import { KeyReads, readNewest } from "../../../src/features/keys/read-newest.ts";
 import { DEFAULT_LOG_SETTINGS } from "../../../src/statemachine/settings.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
 import { testReplicaContext } from "../../support/node-context.ts";
 import { turns, until } from "../../support/until.ts";
-import type { KeyIndexApi } from "../../../src/features/key-index/key-index-api.ts";
 
 const bytes = (text: string) => Buffer.from(text);
 
@@ -158,7 +157,7 @@ class KeyedLog {
 
   async newest(key: string): Promise<number | string> {
     await this.index.reached(this.state.highWatermark);
-    const { offset, isTombstone } = this.index.newest(bytes(key)) ?? {};
+    const { offset, isTombstone } = this.index.newestNow(bytes(key)) ?? {};
     return isTombstone ? `deleted at ${offset}` : (offset ?? "absent");
   }
 }
@@ -322,7 +321,7 @@ describe("a read by key", () => {
     };
 
     const { frame } = await readNewest(
-      { keyIndex: { isOn: false } as KeyIndexApi, compactedKeys: log.index, reader },
+      { keys: log.index, reader },
       new KeyReads(systemScheduler),
       bytes("a"),
       "linearizable",

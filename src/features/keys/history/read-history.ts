@@ -1,11 +1,11 @@
-import { Offset } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
-import { type Frame, payloadOf } from "../../common/frame.ts";
-import type { CallOptions, ReadApi } from "../../replica/reads/read-api.ts";
-import { bytesOfRun } from "../../replica/reads/record-source.ts";
-import { selectOffset, selectRecords } from "../../wire/records/frame-records.ts";
-import { recordOfBatch } from "../../wire/records/record-batch.ts";
-import type { KeyIndexApi, KeyOffsets } from "./key-index-api.ts";
+import { Offset } from "../../../common/brand.ts";
+import { LogError } from "../../../common/errors.ts";
+import { type Frame, payloadOf } from "../../../common/frame.ts";
+import type { CallOptions, ReadApi } from "../../../replica/reads/read-api.ts";
+import { bytesOfRun } from "../../../replica/reads/record-source.ts";
+import { selectOffset, selectRecords } from "../../../wire/records/frame-records.ts";
+import { recordOfBatch } from "../../../wire/records/record-batch.ts";
+import type { KeyOffsets, KeysApi } from "../keys-api.ts";
 
 /** The records of a key that are looked up at once. */
 const MAX_OFFSETS = 1024;
@@ -17,7 +17,7 @@ const NEAR_BYTES = 32 << 10;
 
 /** The parts of a replica that read the records of a key. */
 interface Source {
-  readonly keyIndex: KeyIndexApi;
+  readonly keys: Pick<KeysApi, "history">;
   readonly reader: Pick<ReadApi, "read">;
 }
 
@@ -51,27 +51,6 @@ export class HistoryReader {
   }
 
   /**
-   * Returns the newest record as a frame of its own, which may be a tombstone. It considers at
-   * least the records below `end`.
-   * @throws LogError
-   */
-  async newest(end: Offset): Promise<Frame | undefined> {
-    for (;;) {
-      const found = await this.#source.keyIndex.newest(this.#key, end, this.#options);
-      if (found === undefined) return undefined;
-
-      try {
-        const [frame] = (await this.#read([found.offset])).frames;
-        if (frame !== undefined) return frame;
-        throw new LogError("UNAVAILABLE", `a compaction has just removed offset ${found.offset}`);
-      } catch (thrown) {
-        // After a trim, the index finds a newer record or none.
-        if (!(thrown instanceof LogError) || thrown.code !== "OFFSET_TRIMMED") throw thrown;
-      }
-    }
-  }
-
-  /**
    * Returns the next records from `from` on, of about `maxBytes` at most. Undefined if the index
    * has not reached `from`, so that the caller must search the log.
    * @throws LogError
@@ -101,10 +80,10 @@ export class HistoryReader {
 
   /** Looks up the next offsets. Returns false if the index cannot tell them soon. */
   async #list(from: Offset): Promise<boolean> {
-    const { keyIndex } = this.#source;
-    if (!keyIndex.isOn || from > keyIndex.position) return false;
+    const { history } = this.#source.keys;
+    if (history === undefined || from > history.position) return false;
     try {
-      this.#listed = await keyIndex.offsets(this.#key, from, MAX_OFFSETS, this.#options);
+      this.#listed = await history.offsets(this.#key, from, MAX_OFFSETS, this.#options);
       return this.#listed.end > from;
     } catch (thrown) {
       if (thrown instanceof LogError && thrown.code === "UNAVAILABLE") return false;

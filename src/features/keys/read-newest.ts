@@ -1,6 +1,6 @@
 import type { Offset } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
-import type { Frame } from "../../common/frame.ts";
+import { type Frame, payloadOf } from "../../common/frame.ts";
 import { NODE_LIMITS } from "../../common/node-limits.ts";
 import type { Scheduler } from "../../common/platform.ts";
 import { Semaphore } from "../../common/semaphore.ts";
@@ -12,9 +12,8 @@ import type {
 } from "../../replica/reads/read-api.ts";
 import { bytesOfRun } from "../../replica/reads/record-source.ts";
 import { selectOffset } from "../../wire/records/frame-records.ts";
-import { HistoryReader } from "./read-history.ts";
-import type { KeyIndexApi } from "./key-index-api.ts";
-import type { CompactedKeysApi } from "../compaction/compacted-keys-api.ts";
+import { recordOfBatch } from "../../wire/records/record-batch.ts";
+import type { KeyFinder } from "./keys-api.ts";
 
 /**
  * Limits the memory and event loop time that a node spends on reads by key, however many clients
@@ -45,8 +44,7 @@ export class KeyReads {
 
 /** The parts of a replica that read by key. */
 interface KeySource {
-  readonly keyIndex: KeyIndexApi;
-  readonly compactedKeys: CompactedKeysApi;
+  readonly keys: KeyFinder;
   readonly reader: Pick<ReadApi, "offsets" | "read">;
 }
 
@@ -56,33 +54,35 @@ interface KeySource {
  * @throws LogError
  */
 export async function readNewest(
-  { keyIndex, compactedKeys, reader }: KeySource,
+  { keys, reader }: KeySource,
   reads: KeyReads,
   key: Uint8Array,
   consistency: Consistency,
   options: ReadOptions,
 ): Promise<{ readonly frame: Frame | undefined; readonly highWatermark: Offset }> {
   const { highWatermark } = await reader.offsets(consistency, options);
-  // The setting is checked only now, because this node may have applied it during the wait.
-  if (keyIndex.isOn) {
-    const history = new HistoryReader({ keyIndex, reader }, reads, key, options);
-    return { frame: await history.newest(highWatermark), highWatermark };
-  }
 
   let end = highWatermark;
   for (let before: Offset | undefined; ;) {
-    await compactedKeys.reached(end, options);
-    const offset = compactedKeys.newest(key)?.offset;
+    const { offset } = (await keys.newest(key, end, options)) ?? {};
     // If the record is gone and the key has no newer one, it was a tombstone or was trimmed.
     if (offset === undefined || offset === before) return { frame: undefined, highWatermark };
 
     const frame = await reads.run(() => recordAt(reader, offset, options), options.signal);
-    if (frame !== undefined) return { frame, highWatermark };
+    if (frame !== undefined) return { frame: checkKey(frame, key), highWatermark };
 
     before = offset;
     // If a snapshot has replaced the log, the index may not have read the newer record yet.
     end = (await reader.offsets("local")).highWatermark;
   }
+}
+
+/** The indexes have only the hashes of the keys. */
+function checkKey(frame: Frame, key: Uint8Array): Frame {
+  const found = recordOfBatch(payloadOf(frame), 0).key;
+  if (found !== undefined && Buffer.compare(found, key) === 0) return frame;
+  const { baseOffset } = frame.header;
+  throw new LogError("UNAVAILABLE", `this node's index has another key at offset ${baseOffset}`);
 }
 
 /** Returns the record at `offset`, or undefined if compaction or a trim has deleted it. */

@@ -1,6 +1,6 @@
-import { Offset } from "../../common/brand.ts";
-import { type Random, randomInteger } from "../../common/platform.ts";
-import type { NewestRecord } from "../../replica/reads/read-api.ts";
+import { Offset } from "../../../common/brand.ts";
+import { type Random, randomInteger } from "../../../common/platform.ts";
+import type { NewestRecord } from "../../../replica/reads/read-api.ts";
 
 /**
  * Computes HalfSipHash-1-3. Nobody can choose colliding keys without knowing its two random words.

@@ -2,7 +2,7 @@ import { LogError } from "../../common/errors.ts";
 import { WORKER_DEFAULTS } from "../../common/limits.ts";
 import { needsPartition } from "../../common/partition-name.ts";
 import { randomInteger } from "../../common/platform.ts";
-import { Scope, sleep, within } from "../../common/scope.ts";
+import { Scope, within } from "../../common/scope.ts";
 import {
   callRetries,
   type CallOptions,
@@ -11,8 +11,8 @@ import {
   openScope,
   READ_TIMEOUT_MS,
 } from "../connection/calls.ts";
-import { isFinal } from "../connection/retries.ts";
 import { isTrimmed } from "../topics/is-trimmed.ts";
+import { PartitionFailures } from "../topics/partition-failures.ts";
 import { placeOfPosition, type PositionPlace } from "../topics/positions-of-source.ts";
 import { Topic } from "../topics/topic.ts";
 import type { BusyKeys } from "./busy-keys.ts";
@@ -24,9 +24,6 @@ import type { QueueOptions, WorkOptions } from "./queue-options.ts";
 import { needsOnePartition, type QueueStart } from "./queue-start.ts";
 import { SharedPlaces } from "./shared-places.ts";
 import { Worker, type WorkerSettings } from "./worker.ts";
-
-/** The pause before the worker tries a partition again on which it has given up. */
-const AGAIN_MS = 1000;
 
 /** What a worker needs to know about its queue. */
 export interface WorkedQueue<V> {
@@ -54,6 +51,7 @@ export class TopicWorker<V> {
   readonly #id: number;
   readonly #places: SharedPlaces;
   readonly #workers = new Map<number, Worker<V>>();
+  readonly #failures: PartitionFailures;
   /** Ends when the caller stops the worker, or a partition fails for good. */
   readonly #life = new Scope();
   readonly #deadLetters: DeadLetters | undefined;
@@ -70,6 +68,7 @@ export class TopicWorker<V> {
     this.#queue = queue;
     this.#handler = handler;
     this.#options = options;
+    this.#failures = new PartitionFailures(queue.source);
     this.#id = randomInteger(own.random, 1, 2 ** 48);
     this.#places = new SharedPlaces(own.scheduler, options.concurrency ?? WORKER_DEFAULTS.places);
     this.#deadLetters =
@@ -116,26 +115,24 @@ export class TopicWorker<V> {
     for (let partition = 1; partition < length; partition++) this.#unjoined.add(partition);
   }
 
-  /** Does not give up on an unavailable partition while another one works. Never rejects. */
+  /** Does not give up on a failing partition while another one works. Never rejects. */
   async #keepWorking(source: ClientContext, partition: number): Promise<void> {
     const { signal } = this.#life;
-    let isReported = false;
 
     while (!signal.aborted) {
       try {
         return await this.#work(source, partition);
       } catch (thrown) {
-        const error = LogError.from(thrown);
-        const othersWork = this.#workers.values().some(({ isJoined }) => isJoined);
-        if (signal.aborted || isFinal(error) || !othersWork) {
+        const isReported = this.#failures.has(partition);
+        if (signal.aborted || !this.#failures.outlasts(partition, thrown)) {
           this.#failure ??= { thrown };
-          return this.#life.end(error);
+          return this.#life.end(LogError.from(thrown));
         }
 
-        const text = `waits for partition ${partition}, and runs the others: ${error.message}`;
-        if (!isReported) this.#runner(source, source).notify(text);
-        isReported = true;
-        await sleep(source.scheduler, AGAIN_MS, signal).catch(() => undefined);
+        // The other partitions may fail during the pause, and then the notice would be wrong.
+        await this.#failures.pause(signal);
+        const text = `waits for partition ${partition}, and runs the others: ${thrown.message}`;
+        if (!isReported && !signal.aborted) this.#runner(source, source).notify(text);
       }
     }
   }
@@ -162,6 +159,7 @@ export class TopicWorker<V> {
         share: this.#places.share(),
         maxOutageMs: this.#options.maxOutageMs,
         onJoined: () => {
+          this.#failures.served(partition);
           this.#unjoined.delete(partition);
           if (this.#unjoined.size === 0) this.#othersJoined.resolve();
         },

@@ -100,10 +100,6 @@ export class Worker<V> {
     this.#maxOutageMs = maxOutageMs;
   }
 
-  get isJoined(): boolean {
-    return this.#stream?.isJoined === true;
-  }
-
   /** Works until `stop` aborts and all outcomes are committed. @throws LogError */
   async run(stop: AbortSignal): Promise<void> {
     if (stop.aborted) return;

@@ -39,9 +39,9 @@ export class PartitionFailures {
     this.#waitsOutOutages = waitsOutOutages;
   }
 
-  /** Records that a node has served the partition, and returns whether it was failing. */
-  served(partition: number): boolean {
-    return this.#failing.delete(partition);
+  /** Records that a node has served the partition. */
+  served(partition: number): void {
+    this.#failing.delete(partition);
   }
 
   has(partition: number): boolean {

@@ -175,6 +175,34 @@ describe("A worker on a topic", () => {
     await finished(4);
   });
 
+  it.each([0, 1])("runs the others beside the corrupt partition %i", async (corrupt) => {
+    const { cluster, fill, runs, start, until } = await startRig();
+    using _fault = breakPartition("orders", corrupt, "CORRUPT");
+    const notices: string[] = [];
+    start(() => undefined, { onNotice: (notice) => notices.push(notice) });
+
+    await cluster.sleep(5000);
+    await fill(2, ["later"]);
+
+    await until(() => runs.length > 0);
+    expect(notices).toEqual([expect.stringContaining(`waits for partition ${corrupt}`)]);
+  });
+
+  it("outlasts an outage of the cluster beside a partition that it has given up", async () => {
+    const { cluster, fill, runs, start, until } = await startRig();
+    using _fault = breakPartition("orders", 1);
+    start(() => undefined);
+    await cluster.sleep(1000);
+
+    await cluster.kill("n1");
+    await cluster.sleep(35_000);
+    await cluster.restart("n1");
+    await fill(2, ["later"]);
+
+    await until(() => runs.length > 0);
+    expect(placesOf(runs)).toEqual(["2:0"]);
+  });
+
   it("begins at the end that it first saw, if it must wait to store a partition", async () => {
     const { cluster, fill, runs, start, until } = await startRig({ bills: 2 });
     using outage = breakPartition("bills", 1);

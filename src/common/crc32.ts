@@ -2,6 +2,8 @@ import { crc32 } from "node:zlib";
 
 /** Above this length the native function is faster. The measured break-even is 200 to 300 bytes. */
 const SHORT_BYTES = 256;
+/** The polynomial of CRC-32, with its bits reversed. */
+const POLYNOMIAL = 0xedb88320;
 
 /** CRC-32 of `length` bytes at `at`, as `zlib.crc32` computes it. */
 export function crc32At(view: DataView, at: number, length: number): number {
@@ -11,7 +13,7 @@ export function crc32At(view: DataView, at: number, length: number): number {
 }
 
 /** Eight tables, to process eight bytes at a time ("slicing by 8"). */
-const [T0, T1, T2, T3, T4, T5, T6, T7] = makeTables(0xedb88320);
+const [T0, T1, T2, T3, T4, T5, T6, T7] = makeTables();
 
 type Tables = readonly [
   Int32Array,
@@ -24,15 +26,14 @@ type Tables = readonly [
   Int32Array,
 ];
 
-/** Returns the tables for a polynomial, which is given with its bits reversed. */
-export function makeTables(polynomial: number): Tables {
+function makeTables(): Tables {
   const table = () => new Int32Array(256);
   const tables: Tables = [table(), table(), table(), table(), table(), table(), table(), table()];
   const [first] = tables;
 
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
-    for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ polynomial : crc >>> 1;
+    for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ POLYNOMIAL : crc >>> 1;
     first[byte] = crc;
   }
 
@@ -75,6 +76,6 @@ export function crc32Short(view: DataView, at: number, length: number, seed: num
   return ~crc >>> 0;
 }
 
-export function at8(table: Int32Array, value: number): number {
+function at8(table: Int32Array, value: number): number {
   return table[value & 0xff] ?? 0;
 }

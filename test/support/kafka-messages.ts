@@ -1,9 +1,8 @@
-import { viewOf } from "../../src/common/frame.ts";
+import { crc32c } from "node:zlib";
 import { type Random, randomInteger } from "../../src/common/platform.ts";
 import { KafkaError } from "../../src/kafka/errors.ts";
 import { type Field, Reader, writeInt64 } from "../../src/kafka/protocol/fields.ts";
 import { type Codec, writeBatches } from "../../src/kafka/records/batches.ts";
-import { crc32c } from "../../src/kafka/records/crc32c.ts";
 
 const HEADER_BYTES = 61;
 const CODEC_NUMBERS = { gzip: 1, snappy: 2, lz4: 3, zstd: 4 };
@@ -25,7 +24,7 @@ export function bodyOf(batch: Buffer): Buffer {
 export function withChecksum(batch: Buffer): Buffer {
   if (batch.length < HEADER_BYTES) return batch;
   batch.writeInt32BE(batch.length - 12, 8);
-  batch.writeUInt32BE(crc32c(viewOf(batch), 21, batch.length - 21), 17);
+  batch.writeUInt32BE(crc32c(batch.subarray(21)), 17);
   return batch;
 }
 

@@ -10,13 +10,18 @@
  * record = length, attributes i8, timestampDelta, offsetDelta, key, value, count, { name, value }
  * ```
  */
+import { crc32c } from "node:zlib";
 import { viewOf } from "../../common/frame.ts";
 import { type BatchRecord, encodeRecordBatch } from "../../wire/records/record-batch.ts";
 import { KafkaError } from "../errors.ts";
 import { readInt64, writeInt64 } from "../protocol/fields.ts";
-import { crc32c } from "./crc32c.ts";
 import { readRecords } from "./records.ts";
 import { type BatchTime, MAX_RECORD_GROWTH, RecordsWriter } from "./write-records.ts";
+
+// Node's published types lack this function.
+declare module "node:zlib" {
+  function crc32c(data: NodeJS.ArrayBufferView): number;
+}
 
 const HEADER_BYTES = 61;
 const PRODUCER_ID_AT = 43;
@@ -123,7 +128,7 @@ export function emptyBatch(from: number, nextOffset: number, codec: "none" | "gz
   if (codec === "none") return header;
   const bytes = Buffer.concat([header, Buffer.from(EMPTY_GZIP, "hex")]);
   bytes.writeInt16BE(LOG_APPEND_TIME | CODECS.indexOf(codec), ATTRIBUTES_AT);
-  seal(viewOf(bytes));
+  seal(bytes);
   return bytes;
 }
 
@@ -160,13 +165,14 @@ function writeHeader(bytes: Buffer, batch: StoredBatch, records: RecordsWriter):
   view.setInt16(51, producer.epoch);
   view.setInt32(53, producer.sequence);
   view.setInt32(57, batch.recordCount - batch.skip);
-  seal(view);
+  seal(bytes);
 }
 
 /** Writes the length and the checksum of a batch. */
-function seal(view: DataView): void {
+function seal(bytes: Uint8Array): void {
+  const view = viewOf(bytes);
   view.setInt32(8, view.byteLength - AFTER_LENGTH);
-  view.setUint32(CRC_AT, crc32c(view, ATTRIBUTES_AT, view.byteLength - ATTRIBUTES_AT));
+  view.setUint32(CRC_AT, crc32c(bytes.subarray(ATTRIBUTES_AT)));
 }
 
 /**
@@ -183,7 +189,7 @@ export function openBatch(records: Uint8Array): SealedBatch {
   if (size < HEADER_BYTES || size > bytes.length) {
     throw new KafkaError("CORRUPT_MESSAGE", "the batch is cut off");
   }
-  if (bytes.readUInt32BE(CRC_AT) !== crc32c(viewOf(bytes), ATTRIBUTES_AT, size - ATTRIBUTES_AT)) {
+  if (bytes.readUInt32BE(CRC_AT) !== crc32c(bytes.subarray(ATTRIBUTES_AT, size))) {
     throw new KafkaError("CORRUPT_MESSAGE", "the checksum of the batch is wrong");
   }
 

@@ -20,6 +20,14 @@ describe("the browser's replacements for Node's modules", () => {
     );
   });
 
+  it("compute the same CRC-32C", async () => {
+    await fc.assert(
+      fc.property(bytes, (data) => {
+        expect(zlib.crc32c(data)).toBe(nodeZlib.crc32c(data));
+      }),
+    );
+  });
+
   it("compute the same SHA-256 of several pieces, and continue after a copy", async () => {
     await fc.assert(
       fc.property(fc.array(bytes, { maxLength: 4 }), (pieces) => {

@@ -62,6 +62,10 @@ const flags = {
     read: parseSeparator,
     describe: "With --csv: what separates the cells; by default the , ; \\t or | in the header",
   },
+  quotes: {
+    choices: ["csv", "text"],
+    describe: "With --csv: quotes enclose cells, or are text; by default doubtful ones are refused",
+  },
   "key-field": {
     describe: "This column of --csv, or else this field of each JSON object, is the key: host, a.b",
   },
@@ -179,8 +183,8 @@ export const append = defineCommand({
     "UTF-16 with a byte order mark becomes UTF-8. Input with a zero byte near its start is\n" +
     "taken as binary, as with -D '\\n'. With -K or --csv, blank rows are skipped, and a\n" +
     "malformed row ends the command with exit code 3.\n\n" +
-    "With --csv, a repeated header is skipped. If the header has blanks around its names,\n" +
-    "the blanks around all cells are left out, except those within quotes.",
+    "With --csv, a repeated header is skipped, and missing last cells are empty. If the\n" +
+    "header has blanks around its names, those around all cells are left out too.",
   positionals,
   flags,
   refuses: [
@@ -189,6 +193,7 @@ export const append = defineCommand({
     ["delimiter", "with", "csv"],
     ["objects", "with", "csv"],
     ["separator", "without", "csv"],
+    ["quotes", "without", "csv"],
   ],
   ignores: [
     ["delimiter", "with", "objects"],

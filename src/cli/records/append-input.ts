@@ -151,9 +151,10 @@ export async function* batchesOfLines(
     }
   }
 
-  function* add(arrived: Iterable<Buffer>): Generator<Batch> {
+  function* add(arrived: Iterable<Buffer>, hasEnd = true): Generator<Batch> {
     if (csv !== undefined) {
-      for (const row of csv.read(counted(arrived))) yield* gather.addRecord(row, row.place);
+      const rows = csv.read(counted(arrived), hasEnd);
+      for (const row of rows) yield* gather.addRecord(row, row.place);
       return;
     }
     for (const line of counted(arrived)) yield* gather.add(line, objects?.place ?? `line ${lines}`);
@@ -187,7 +188,7 @@ export async function* batchesOfLines(
         "repeat the command when the line has its end; if it is whole already, leave out --wait",
       );
     }
-    if (last !== undefined) yield* add([last]);
+    if (last !== undefined) yield* add([last], false);
     csv?.end();
   } catch (error) {
     yield* gather.rest();

@@ -9,6 +9,8 @@ export interface CsvOptions {
   readonly keyField?: string | undefined;
   /** By default, the header shows the separator. */
   readonly separator?: string | undefined;
+  /** Whether quotes enclose cells, or are text. By default, doubtful ones are refused. */
+  readonly quotes?: "csv" | "text" | undefined;
 }
 
 export interface CsvRow {
@@ -27,13 +29,23 @@ interface Dialect {
 interface Header {
   /** The name of each column, which is empty if it has none. */
   readonly names: readonly string[];
+  readonly plainNames: ReadonlySet<string>;
   readonly keyColumn: number | undefined;
   readonly line: number;
 }
 
 const SEPARATORS = [",", ";", "\t", "|"];
+/** Databases write these separators without quoting, so a quote beside them may be text. */
+const UNQUOTED_SEPARATORS = new Set(["\t", "|"]);
+const QUOTED_CELL = /((?:^|[,;\t|]) *)"[^"]*(?:""[^"]*)*(?:"|$)/g;
+/** What the shell of a database prints between and below its rows. */
+const DECORATION = /^(?:-+(?:\+-+)+|\(\d+ rows?(?: affected)?\))$/;
+
 const HEADER_HINT = "the first row must name the columns: delete any title above it";
-const QUOTE_HINT = 'put a cell with a quote into quotes, and write that quote twice: "5"" disk"';
+const QUOTE_HINT =
+  'put the whole cell into quotes, and write each quote in it twice: "5"" disk"; ' +
+  "if all quotes of the file are part of the text, add --quotes text";
+const AFTER_QUOTE = "has text after the closing quote of a cell";
 
 /** Turns the lines of a CSV file into records. The first row that is not blank is the header. */
 export class CsvRows {
@@ -56,13 +68,14 @@ export class CsvRows {
 
   /**
    * Yields the rows that these lines complete. After a bad line, it still yields those before it.
+   * @param hasEnd false for a last line without a line end
    * @throws LogError INVALID_ARGUMENT
    */
-  *read(lines: Iterable<Buffer>): Generator<CsvRow> {
+  *read(lines: Iterable<Buffer>, hasEnd = true): Generator<CsvRow> {
     try {
       for (const line of lines) this.#lines.push(this.#decodeLine(line));
     } finally {
-      yield* this.#completeRows();
+      yield* this.#completeRows(hasEnd);
     }
 
     const waiting = this.#lines.reduce((length, line) => length + line.length + 1, 0);
@@ -85,7 +98,7 @@ export class CsvRows {
   }
 
   /** The library's stream would hold back a row until the next one begins, so this parses texts. */
-  *#completeRows(): Generator<CsvRow> {
+  *#completeRows(hasEnd: boolean): Generator<CsvRow> {
     const lines = this.#lines;
     const firstLine = this.#line;
     const filled = lines.findIndex((line) => line.trim() !== "");
@@ -97,6 +110,8 @@ export class CsvRows {
       this.#library.parse(lines.map((line) => `${line}\n`).join(""), {
         ...this.#dialect,
         record_delimiter: "\n",
+        quote: this.#options.quotes === "text" ? false : '"',
+        relax_quotes: true,
         relax_column_count: true,
         on_record: (cells: string[]) => void rows.push(cells),
       });
@@ -106,21 +121,23 @@ export class CsvRows {
     }
 
     for (const cells of rows) {
-      const row = this.#rowOf(cells);
+      const start = this.#line - firstLine;
+      const count = cells.join("").split("\n").length;
+      const row = this.#rowOf(cells, lines.slice(start, start + count), hasEnd);
       if (row !== undefined) yield row;
-      this.#line += cells.join("").split("\n").length;
+      this.#line += count;
     }
 
     // Later lines may close an open quote. The library's other errors are about misplaced quotes.
     this.#lines = lines.slice(this.#line - firstLine);
-    if (fault !== undefined && fault !== "CSV_QUOTE_NOT_CLOSED") {
-      throw this.#refusal("has a quote in the middle of a cell, or one that is not closed");
-    }
+    if (fault === undefined || fault === "CSV_QUOTE_NOT_CLOSED") return;
+    this.#checkLoneCell(this.#lines[0] ?? "");
+    throw this.#refusal(AFTER_QUOTE);
   }
 
   /** Spreadsheets choose the separator by the user's country, and people type blanks around it. */
   #dialectOf(header: string, line: number): Dialect {
-    const bare = header.replaceAll(/"[^"]*("|$)/g, "_");
+    const bare = this.#withoutQuotedCells(header);
     const found = SEPARATORS.filter((separator) => bare.includes(separator));
     const { separator } = this.#options;
     if (separator === undefined && found.length > 1) {
@@ -134,29 +151,37 @@ export class CsvRows {
     return { delimiter, trim: bare.split(delimiter).some((name) => name !== name.trim()) };
   }
 
-  #rowOf(cells: readonly string[]): CsvRow | undefined {
+  #withoutQuotedCells(text: string): string {
+    return this.#options.quotes === "text" ? text : text.replaceAll(QUOTED_CELL, "$1_");
+  }
+
+  #rowOf(cells: readonly string[], lines: readonly string[], hasEnd: boolean): CsvRow | undefined {
     if (cells.every((cell) => cell.trim() === "")) return undefined;
+    if (cells.length === 1) this.#checkLoneCell(lines.join("\n"));
+    if (this.#options.quotes !== "text") this.#checkQuotes(cells, lines);
+
     if (this.#header === undefined) {
       this.#header = this.#headerOf(cells);
       return undefined;
     }
+    if (this.#repeatsHeader(cells, this.#header)) return undefined;
 
-    // Joined files have a header each.
+    // A data frame's index is a first column without a name.
     const { keyColumn, line, names } = this.#header;
-    if (names.length > 1 && names.every((name, at) => name === cells[at])) return undefined;
-
-    const unnamed = cells.findIndex((cell, at) => cell !== "" && !names[at]);
+    const unnamed = cells.findIndex((cell, at) => at > 0 && cell !== "" && !names[at]);
     if (unnamed !== -1) {
       throw this.#refusal(
         `has a cell in column ${unnamed + 1}, which has no name in line ${line}`,
         `put a cell with a separator into quotes; ${HEADER_HINT}`,
       );
     }
+
+    // Some programs leave out the empty cells at the end of a row.
     const missing = names.slice(cells.length).filter((name) => name !== "");
-    if (missing.length > 0) {
+    if (missing.length > 0 && !hasEnd) {
       throw this.#refusal(
-        `has no cell for ${fieldsText(missing)}`,
-        `each row needs the columns of line ${line}: complete the row, or delete it`,
+        `has no end and no cell for ${fieldsText(missing)}, so the input may be cut off`,
+        "if the row is whole, add a line end",
       );
     }
 
@@ -168,13 +193,67 @@ export class CsvRows {
 
     // An object would change the order of names that are numbers.
     const members = names.flatMap((name, at) =>
-      name === "" ? [] : `${JSON.stringify(name)}:${JSON.stringify(cells[at])}`,
+      name === "" && !cells[at] ? [] : `${JSON.stringify(name)}:${JSON.stringify(cells[at] ?? "")}`,
     );
     return {
       key: key === undefined ? undefined : Buffer.from(key),
       value: Buffer.from(`{${members.join(",")}}`),
       place: `line ${this.#line}`,
     };
+  }
+
+  /** Refuses a row that the separator has not cut, if it is no row of this table. */
+  #checkLoneCell(text: string): void {
+    if (this.#header === undefined) return;
+    const { line, names } = this.#header;
+    if (names.length > 1 && DECORATION.test(text)) {
+      throw this.#refusal("is a ruler or a count of rows", "export the table as CSV: psql --csv");
+    }
+
+    const bare = this.#withoutQuotedCells(text);
+    if (bare.includes(this.#dialect?.delimiter ?? ",")) return;
+    const other = SEPARATORS.find((separator) => bare.includes(separator));
+    if (other !== undefined && this.#options.separator === undefined) {
+      throw this.#refusal(
+        `has the separator ${fieldsText([other])}, but the header in line ${line} does not`,
+        `${HEADER_HINT}; if that separator is part of the text, name the true one with --separator`,
+      );
+    }
+  }
+
+  #checkQuotes(cells: readonly string[], lines: readonly string[]): void {
+    // The library keeps a quote within a bare cell as text, but also those of a badly quoted cell.
+    for (const cell of cells.filter((one) => /^ *"/.test(one))) {
+      if (lines.join("\n").includes(`"${cell.replaceAll('"', '""')}"`)) continue;
+      const isLate = cell.startsWith(" ");
+      throw this.#refusal(isLate ? "has a blank before the opening quote of a cell" : AFTER_QUOTE);
+    }
+
+    const delimiter = this.#dialect?.delimiter ?? ",";
+    if (this.#options.quotes === "csv" || !UNQUOTED_SEPARATORS.has(delimiter)) return;
+    const joining = cells.filter((cell) => cell.includes(delimiter));
+    const joinsLines = joining.some((cell) => cell.includes("\n"));
+    const joinsCells = joining.length > 0 && cells.length < (this.#header?.names.length ?? 0);
+    if (!joinsLines && !joinsCells) return;
+
+    const what = joinsLines ? `lines ${this.#line} to ${this.#line + lines.length - 1}` : "cells";
+    throw this.#refusal(
+      `has quotes that join ${what}`,
+      "add --quotes text if they are part of the text, or --quotes csv if they enclose one cell",
+    );
+  }
+
+  /** Joined files have a header each. @throws LogError INVALID_ARGUMENT if it differs */
+  #repeatsHeader(cells: readonly string[], { line, names, plainNames }: Header): boolean {
+    if (names.length > 1 && names.every((name, at) => name === (cells[at] ?? ""))) return true;
+
+    const filled = cells.map(plainName).filter((cell) => cell !== "");
+    const known = new Set(filled.filter((cell) => plainNames.has(cell))).size;
+    if (known < 2 || known <= filled.length / 2) return false;
+    throw this.#refusal(
+      `names other columns than line ${line}, or has them in another order`,
+      "append each of the joined files by itself",
+    );
   }
 
   #headerOf(names: readonly string[]): Header {
@@ -199,10 +278,14 @@ export class CsvRows {
         `give --key-field the exact name; ${HEADER_HINT}`,
       );
     }
-    return { names, keyColumn, line: this.#line };
+    return { names, plainNames: new Set(names.map(plainName)), keyColumn, line: this.#line };
   }
 
   #refusal(cause: string, hint = QUOTE_HINT): LogError {
     return invalid(`line ${this.#line} ${cause}`, hint);
   }
+}
+
+function plainName(name: string): string {
+  return name.trim().toLowerCase();
 }

@@ -49,13 +49,50 @@ describe("A CSV file", () => {
     ["line 2, the header, has several separators", "\nid;price, net\n"],
     ["line 1 ends with \\r alone", CLEAN.replace("\n", "\r")],
     ["line 7 has a cell in column 3, which has no name in line 1", `${CLEAN}o-4,a,b\n`],
-    ['line 9 has no cell for "note"', `${separatedBy(", ")}\n \no-4\n`],
+    ['line 9 has no end and no cell for "note"', `${separatedBy(", ")}\n \no-4`],
     ['line 7 has no key: its "id" is empty', `${CLEAN},a\n`],
-    ["line 7 has a quote in the middle of a cell", `${CLEAN}o-4,5" disk\n`],
+    ["line 7 has text after the closing quote", `${CLEAN}o-4,"a\no-5,5" disk\n`],
+    ["line 2 has text after the closing quote", 'id,a,b\n1,"5\\" or, 6"\n'],
+    ["line 2 has a blank before the opening quote", 'id,a,b\n1, "5, or 6"\n'],
+    ["line 2 has quotes that join lines 2 to 4", 'id\ta\n1\t"x\n2\ty\n3\t27"\n'],
+    ["line 2 has quotes that join cells", 'id|a|b\n1|"x|27"\n'],
+    ["line 7 names other columns than line 1", `${CLEAN}note,id\nb,o-4\n`],
+    ["line 3 names other columns than line 1", "id,a,b\n1,2,3\nID,B\n4,5\n"],
+    ["line 3 is a ruler or a count of rows", "id|a\n1|x\n(1 row)\n"],
+    ["line 2 is a ruler or a count of rows", " id | a\n----+---\n"],
     ["line 7 has a quote that is never closed", `${CLEAN}o-4,"a\no-5,b\n`],
     ["line 6 is not UTF-8", Buffer.from(CLEAN, "latin1")],
   ])("is refused: %s", async (message, input) => {
     for (const size of [1, 1000]) await expect(rowsIn(input, size)).rejects.toThrow(message);
+  });
+
+  it.each([",", ";", "\t", "|"])("is refused with a title above its %j", async (separator) => {
+    const tables = [separatedBy(separator), `"id"${separator}"note"\n`];
+    const titles = ["Orders", '"Orders"', separator === "," ? "Orders; May" : "Orders, May"];
+
+    for (const input of titles.flatMap((title) => tables.map((rows) => `${title}\n\n${rows}`))) {
+      await expect(rowsOf([Buffer.from(input)], {}).next()).rejects.toThrow(/^line 3 .* line 1/);
+    }
+  });
+
+  it.each<[string, string, string, CsvOptions?]>([
+    ["rows without their last cells", "a,b\n1\n2,", '{"a":"1","b":""}{"a":"2","b":""}'],
+    ["quotes in bare cells", '5";b\n27" screen;6"\n', '{"5\\"":"27\\" screen","b":"6\\""}'],
+    ["a quote at the start of a cell", 'a,b\n"""x"" y",z\n', '{"a":"\\"x\\" y","b":"z"}'],
+    ["the index of a data frame", ",a\n0,x\n", '{"":"0","a":"x"}'],
+    ["an empty first column", ",a\n,x\n", '{"a":"x"}'],
+    ["names among its cells", "a,b\na,a\nb,x\n", '{"a":"a","b":"a"}{"a":"b","b":"x"}'],
+    ["other separators in its cells", "a,b,c\n1,x;y\n", '{"a":"1","b":"x;y","c":""}'],
+    ["one column", 'a\n"x;y"\nz\n', '{"a":"x;y"}{"a":"z"}'],
+    ["one column and --separator", "a\nx;y\n", '{"a":"x;y"}', { separator: "," }],
+    ["a tab in quotes", 'a\tb\n"x\ty"\tz\n', '{"a":"x\\ty","b":"z"}'],
+    ["--quotes csv", 'a|b\n1|"x\n2|y"\n', '{"a":"1","b":"x\\n2|y"}', { quotes: "csv" }],
+    ["--quotes text", 'a\n"x\ny"\n', '{"a":"\\"x"}{"a":"y\\""}', { quotes: "text" }],
+  ])("is stored if it has %s", async (_, input, objects, options = {}) => {
+    for (const size of [1, 1000]) {
+      const rows = await rowsIn(input, size, options);
+      expect(rows.map(([, value]) => value).join("")).toBe(objects);
+    }
   });
 
   it("keeps the order of its columns and the blanks of its cells, and needs no key", async () => {

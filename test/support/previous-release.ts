@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type * as embedding from "../../src/embedding/create-node.ts";
 import type * as library from "../../src/index.ts";
+import { USER_ENVIRONMENT } from "./environment.ts";
 import { makeOnce } from "./make-once.ts";
 import { LAST_RELEASE } from "./samples/releases.ts";
 
@@ -12,8 +13,10 @@ import { LAST_RELEASE } from "./samples/releases.ts";
 export type Library = typeof library;
 
 const ROOT = join(import.meta.dirname, "../..");
-/** The builds are below `node_modules`, so that the old programs find their packages. */
+/** The builds are below `node_modules`, so that their scripts find the bundler. */
 const BUILDS = join(ROOT, "node_modules/.cache/balsa-releases");
+const PACKAGE_FILES = ["package.json", "package-lock.json"];
+const INSTALL = ["ci", "--omit=dev", "--ignore-scripts", "--prefer-offline", "--no-audit"];
 /**
  * These scripts build a release's bundled program, which starts faster than the compiler's output.
  */
@@ -42,10 +45,7 @@ const TSCONFIG = {
   exclude: [],
 };
 
-/**
- * A release, which is built from this repository's history when it is first needed. Tests run only
- * the last one, because an older one may need packages that are no longer installed.
- */
+/** A release with its own packages, which is built from git when it is first needed. */
 export class PreviousRelease {
   readonly directory: string;
 
@@ -79,12 +79,14 @@ export class PreviousRelease {
 }
 
 function build(commit: string, directory: string): void {
-  const paths = ["src", "proto", "cluster", "scripts", "package.json", "tsconfig.json"];
+  const paths = ["src", "proto", "cluster", "scripts", "tsconfig.json", ...PACKAGE_FILES];
   const input = execFileSync("git", ["archive", commit, ...paths], {
     cwd: ROOT,
     maxBuffer: 64 << 20,
   });
   execFileSync("tar", ["-x", "-C", directory], { input });
+  execFileSync("npm", INSTALL, { cwd: directory, env: USER_ENVIRONMENT });
+
   const compiler = join(ROOT, "node_modules/.bin/tsc");
   writeFileSync(join(directory, "tsconfig.release.json"), JSON.stringify(TSCONFIG));
   execFileSync(compiler, ["-p", "tsconfig.release.json", "--singleThreaded"], {

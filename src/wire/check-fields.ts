@@ -1,5 +1,6 @@
 // protobufjs builds all objects of a message before anybody can look at them, and an object takes
 // over a hundred times the two bytes that ask for it. So the bytes are walked first.
+import { isUtf8 } from "node:buffer";
 import protobuf from "protobufjs/light.js";
 import { invalid } from "../common/errors.ts";
 import { MAX_MESSAGE_ELEMENTS } from "../common/limits.ts";
@@ -8,9 +9,9 @@ const WIRE_BYTES = 2;
 const WIRE_TYPES: Readonly<Record<string, number>> = protobuf.types.basic;
 
 /**
- * Refuses a message whose lists have too many elements together. It also refuses one in which a
- * single embedded message, such as a batch, comes twice: in protobuf, its parts count together, but
- * protobufjs keeps only the last one.
+ * Refuses a message whose lists have too many elements together, or whose text is not UTF-8. It
+ * also refuses one in which a batch comes twice: in protobuf, its parts count together, but
+ * protobufjs reads a batch as bytes, and keeps only the last ones.
  * @throws LogError INVALID_ARGUMENT, or another error if the bytes do not fit the type
  */
 export function checkFields(type: protobuf.Type, bytes: Uint8Array): void {
@@ -36,9 +37,7 @@ class FieldWalk {
         continue;
       }
 
-      const isEmbedded =
-        field.resolvedType instanceof protobuf.Type || field.options?.["isBatch"] === true;
-      if (isEmbedded && !field.repeated) {
+      if (field.options?.["isBatch"] === true && !field.repeated) {
         if (seen.includes(field)) throw twice(field);
         seen.push(field);
       }
@@ -56,11 +55,12 @@ class FieldWalk {
     if (wireType === declared) {
       if (field.repeated) this.#count(field);
       if (inner instanceof protobuf.Type) this.message(inner, reader.uint32() + reader.pos);
-      else reader.skipType(declared);
+      else if (field.type !== "string") reader.skipType(declared);
+      else if (!isUtf8(reader.bytes())) throw notUtf8(field);
       return;
     }
 
-    // protobufjs ignores the wire type, so it would find other fields than this walk does.
+    // protobufjs would silently skip a field with another wire type.
     const isPacked = field.repeated && wireType === WIRE_BYTES;
     if (!isPacked) throw new TypeError(`${field.name} has the wire type ${wireType}`);
     for (const end = reader.uint32() + reader.pos; reader.pos < end; reader.skipType(declared)) {
@@ -82,5 +82,12 @@ function twice({ name, parent }: protobuf.Field): Error {
   return invalid(
     `${parent?.name} has the field "${name}" twice`,
     "send it once, with all its content: do not join encoded messages",
+  );
+}
+
+function notUtf8({ name, parent }: protobuf.Field): Error {
+  return invalid(
+    `the field "${name}" of ${parent?.name} is not UTF-8`,
+    "encode names and other text as UTF-8",
   );
 }

@@ -1,6 +1,6 @@
 import type { MethodDefinition } from "@grpc/grpc-js";
 import type { Options } from "@grpc/proto-loader";
-import type protobuf from "protobufjs/light.js";
+import protobuf from "protobufjs/light.js";
 import type { CallName, MethodOf } from "./call-network.ts";
 import { checkFields } from "./check-fields.ts";
 import type { AdminService } from "./messages/admin-messages.ts";
@@ -89,9 +89,16 @@ export function stockService(
   return calls;
 }
 
+/** protobufjs writes half of a surrogate pair as invalid UTF-8, which its own reader refuses. */
+class WellFormedWriter extends protobuf.BufferWriter {
+  override string(text: string): protobuf.Writer {
+    return super.string(text.toWellFormed());
+  }
+}
+
 /** `fromObject` turns the names of enums into numbers. Without it, each would be sent as 0. */
 function encode(type: protobuf.Type, message: object): Buffer {
-  return type.encode(type.fromObject(message)).finish() as Buffer;
+  return type.encode(type.fromObject(message), new WellFormedWriter()).finish() as Buffer;
 }
 
 /** Without `toObject`, a message has `Long` objects for numbers, and only inherits its defaults. */

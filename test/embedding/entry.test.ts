@@ -46,7 +46,7 @@ describe("A short run of open()", () => {
   it("loads no package but lru-cache, and protobufjs with its parts", () => {
     const packages = run.scripts.flatMap((url) => /.*node_modules\/([^/]+)/.exec(url)?.[1] ?? []);
 
-    expect(new Set(packages)).toEqual(new Set(["lru-cache", "protobufjs", "@protobufjs", "long"]));
+    expect(new Set(packages)).toEqual(new Set(["lru-cache", "protobufjs", "long"]));
   });
 
   it("loads few files of Balsa, and nothing for HTTP", () => {

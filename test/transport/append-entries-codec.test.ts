@@ -10,7 +10,8 @@ import {
 import { unpackLogBatch } from "../../src/transport/log-batch-codec.ts";
 import { encodeAppendEntries } from "../../src/wire/codecs/append-entries.ts";
 import { accept } from "../../src/wire/call-network.ts";
-import { raftService } from "../../src/wire/protos.ts";
+import { RAFT_PROTO, raftService, stockService } from "../../src/wire/protos.ts";
+import { withoutDefaults } from "../wire/codecs/corrupt-messages.ts";
 
 const safeInteger = fc.nat({ max: MAX_RECEIVED_NUMBER });
 const chunks = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 4 });
@@ -27,8 +28,8 @@ const anyMessage: fc.Arbitrary<AppendEntries> = fc.record({
 });
 
 describe("an encoded AppendEntries", () => {
-  it("has the bytes of protobufjs", async () => {
-    const { requestSerialize } = raftService().AppendEntries;
+  it("is the message of protobufjs", async () => {
+    const stock = stockService(RAFT_PROTO, "balsa.raft.v1.Raft")["AppendEntries"];
 
     await fc.assert(
       fc.property(
@@ -41,18 +42,11 @@ describe("an encoded AppendEntries", () => {
           const numbers = { term, prevLogIndex, prevLogTerm, prevChain, leaderCommit, readRound };
           const all = Buffer.concat(frames);
 
-          // A heartbeat leaves its frames out altogether.
-          const request = {
-            ...numbers,
-            leaderId,
-            traced: [],
-            ...(all.length > 0 ? { frames: all } : {}),
-          };
-          const withTime = { ...request, ...(clockMs > 0 ? { logTimeMs: clockMs } : {}) };
-          const expected = requestSerialize(withTime as Parameters<typeof requestSerialize>[0]);
+          const request = { ...numbers, leaderId, frames: all, logTimeMs: clockMs };
 
-          expect(encodeAppendEntries(message, frames, prevChain, clockMs).equals(expected)).toBe(
-            true,
+          const encoded = encodeAppendEntries(message, frames, prevChain, clockMs);
+          expect(withoutDefaults(stock, "request", encoded)).toEqual(
+            stock.requestSerialize(request),
           );
         },
       ),

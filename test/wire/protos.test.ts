@@ -128,7 +128,7 @@ describe("invalid bytes", () => {
   );
 });
 
-describe("A request in which an embedded message comes twice", () => {
+describe("A request in which a batch comes twice", () => {
   const field = (tag: number, ...parts: Uint8Array[]) => {
     const content = Buffer.concat(parts);
     return Buffer.concat([Buffer.of(tag, content.length), content]);
@@ -140,7 +140,6 @@ describe("A request in which an embedded message comes twice", () => {
   it.each([
     ["Append", "batch", Buffer.concat([batch, batch])],
     ["AppendStream", "batch", field(0x12, batch, batch)],
-    ["AppendStream", "open", Buffer.concat([field(0x0a, Buffer.of(0x08, 1)), field(0x0a)])],
     ["Work", "results", field(0x12, id, results, results)],
   ] as const)("is refused, because a part would be lost: %s with %s", (call, name, bytes) => {
     expect(logService()[call].requestDeserialize(bytes)).toMatchObject({
@@ -149,10 +148,46 @@ describe("A request in which an embedded message comes twice", () => {
     });
   });
 
+  it("differs from one with another message twice, whose parts are merged", () => {
+    const bytes = Buffer.concat([field(0x0a, Buffer.of(0x08, 1)), field(0x0a, Buffer.of(0x10, 2))]);
+    const { open } = accept(logService().AppendStream.requestDeserialize(bytes));
+    expect(open).toMatchObject({ producerId: 1, producerEpoch: 2 });
+  });
+
   it("is accepted if the field is a list", () => {
     const append = field(0x12, batch);
     const bytes = Buffer.concat([field(0x0a), append, append]);
     expect(accept(logService().AppendStream.requestDeserialize(bytes)).appends).toHaveLength(2);
+  });
+});
+
+describe("The text of a message", () => {
+  const failure = {
+    id: { offset: 1, attempt: 1, dead: false },
+    error: "caf?",
+    results: Buffer.of(),
+  };
+
+  it.each([
+    [adminService().CreateLog, { name: "caf?" }, '"name" of CreateLogRequest'],
+    [logService().Work, { join: { queue: "caf?" }, outcomes: [] }, '"queue" of JoinQueue'],
+    [logService().Work, { join: null, outcomes: [failure], stop: false }, '"error" of JobOutcome'],
+  ])("is refused with its field if it is not UTF-8: $2", (call, message, place) => {
+    const latin1 = call.requestSerialize(message).toString("latin1").replace("caf?", "café");
+
+    expect(call.requestDeserialize(Buffer.from(latin1, "latin1"))).toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining(`the field ${place} is not UTF-8`),
+    });
+  });
+
+  it.each([
+    ["café 😀", "café 😀"],
+    ["cut \ud83d", "cut \ufffd"],
+  ])("is always written so that it can be read: %j", (name, read) => {
+    const { requestSerialize, requestDeserialize } = adminService().CreateLog;
+
+    expect(requestDeserialize(requestSerialize({ name }))).toMatchObject({ name: read });
   });
 });
 

@@ -1,6 +1,6 @@
 import { createRequire } from "node:module";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
-import type * as lz4Library from "lz4-wasm-nodejs";
+import type * as lz4Library from "@platformatic/wasm-utils";
 import type { CompressionType } from "../../common/limits.ts";
 import { decodeLz4Block } from "../../common/lz4-block.ts";
 
@@ -8,6 +8,7 @@ export type CodecName = Exclude<CompressionType, "none">;
 
 /** Compresses the blocks of a file, each on its own. */
 export interface BlockCodec {
+  /** A result that is not shorter than `plain` cannot be decompressed, and must be discarded. */
   compress(plain: Uint8Array): Uint8Array;
   /** Never makes more than `plainBytes` bytes. Throws if `stored` is invalid or holds more. */
   decompress(stored: Uint8Array, plainBytes: number): Uint8Array;
@@ -18,16 +19,21 @@ const DEFLATE: BlockCodec = {
   decompress: (stored, plainBytes) => inflateRawSync(stored, { maxOutputLength: plainBytes }),
 };
 
-/** The library begins each block with its plain size, which a file has in its head instead. */
-const LZ4_SIZE_BYTES = 4;
+/**
+ * The library writes a frame, which has one block for up to 4 MiB. The frame's header and the
+ * block's length come before that block, and an end mark follows it.
+ */
+const LZ4_BLOCK_START = 11;
+const LZ4_END_MARK_BYTES = 4;
 
-/** The library's decoder must not be used: it returns old bytes for an invalid block. */
-let lz4Encoder: Pick<typeof lz4Library, "compress"> | undefined;
+/** The library's decoder must not be used, because its output has no limit. */
+let lz4Encoder: Pick<typeof lz4Library, "lz4Compress"> | undefined;
 
 const LZ4: BlockCodec = {
   compress(plain) {
-    lz4Encoder ??= createRequire(import.meta.url)("lz4-wasm-nodejs") as typeof lz4Library;
-    return lz4Encoder.compress(plain).subarray(LZ4_SIZE_BYTES);
+    lz4Encoder ??= createRequire(import.meta.url)("@platformatic/wasm-utils") as typeof lz4Library;
+    const frame = lz4Encoder.lz4Compress(Buffer.from(plain.buffer, plain.byteOffset, plain.length));
+    return frame.subarray(LZ4_BLOCK_START, -LZ4_END_MARK_BYTES);
   },
   decompress(stored, plainBytes) {
     const reserve = (): never => {

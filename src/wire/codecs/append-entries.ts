@@ -1,10 +1,10 @@
 /**
- * Codecs for the two messages that replicate every entry. They write the same bytes as protobufjs,
- * much faster. Where they return undefined, protobufjs does the work.
+ * Codecs for the two messages that replicate every entry. They are much faster than protobufjs.
+ * Where they return undefined, protobufjs does the work.
  */
 import { varintSize, writeVarint } from "./protobuf.ts";
 import type { AppendEntriesRequest, AppendEntriesResponse } from "../messages/raft-messages.ts";
-import { readCounter, isPlain, NO_BYTES, uint32, plainDecoder } from "./fields.ts";
+import { readCounter, readString, isPlain, NO_BYTES, uint32, plainDecoder } from "./fields.ts";
 
 /** Tags of `AppendEntriesRequest`: field number << 3 | wire type. */
 const ENTRIES_TAGS = {
@@ -93,7 +93,7 @@ export const decodePlainEntries = plainDecoder((reader): AppendEntriesRequest | 
   while (reader.at < reader.end) {
     const tag = reader.tag();
     if (tag === ENTRIES_TAGS.term) message.term = readCounter(reader);
-    else if (tag === ENTRIES_TAGS.leaderId) message.leaderId = reader.view().toString();
+    else if (tag === ENTRIES_TAGS.leaderId) message.leaderId = readString(reader);
     else if (tag === ENTRIES_TAGS.prevLogIndex) message.prevLogIndex = readCounter(reader);
     else if (tag === ENTRIES_TAGS.prevLogTerm) message.prevLogTerm = readCounter(reader);
     else if (tag === ENTRIES_TAGS.prevChain) message.prevChain = uint32(reader);

@@ -1,7 +1,7 @@
 /**
  * Codecs for the two messages that travel for every append: a request with nothing but `appends`,
- * none of them traced, and a response with nothing but `acks`. They write the same bytes as
- * protobufjs, much faster. For any other message, and for invalid bytes, they return undefined, and
+ * none of them traced, and a response with nothing but `acks`. They are much faster than
+ * protobufjs. For any other message, and for invalid bytes, they return undefined, and
  * protobufjs does the work.
  */
 import { MAX_MESSAGE_ELEMENTS } from "../../common/limits.ts";

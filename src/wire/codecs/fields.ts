@@ -1,4 +1,8 @@
-/** These helpers of the hand-written codecs accept only what protobufjs reads in the same way. */
+/**
+ * These helpers of the hand-written codecs accept only what protobufjs reads in the same way.
+ * Unlike protobufjs, the codecs also write fields with default values, which spares them branches.
+ */
+import { isUtf8 } from "node:buffer";
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import { ProtoReader, varintSize, writeBytes, writeVarint } from "./protobuf.ts";
 import { textSize, writeText } from "./short-text.ts";
@@ -45,6 +49,15 @@ export function readCounter(reader: ProtoReader): number {
   const value = reader.varint();
   if (value > MAX_RECEIVED_NUMBER) reader.fail(`a number is beyond ${MAX_RECEIVED_NUMBER}`);
   return value;
+}
+
+export function readString(reader: ProtoReader): string {
+  const length = reader.length();
+  if (length === 0) return "";
+
+  const bytes = reader.viewOfNext(length);
+  if (!isUtf8(bytes)) reader.fail("not UTF-8");
+  return bytes.toString();
 }
 
 export const NO_BYTES: Uint8Array = Buffer.alloc(0);

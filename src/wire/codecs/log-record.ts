@@ -1,5 +1,5 @@
 /**
- * Encodes `LogRecord` to the same bytes as protobufjs, which makes several objects for each field.
+ * Encodes `LogRecord` in place of protobufjs, which makes several objects for each field.
  * For a stored record with very many headers, those would take more memory than the whole node.
  */
 import type { LogRecord } from "../messages/log-messages.ts";

@@ -1,7 +1,7 @@
 /**
  * Codecs for the two messages that travel for every job: a request that has only successes and
- * failures, and a response that has only answers and jobs. They write the same bytes as protobufjs,
- * much faster. Where they return undefined, protobufjs does the work.
+ * failures, and a response that has only answers and jobs. They are much faster than protobufjs.
+ * Where they return undefined, protobufjs does the work.
  */
 import { MAX_MESSAGE_ELEMENTS } from "../../common/limits.ts";
 import type {
@@ -23,6 +23,7 @@ import {
   putBytes,
   putText,
   readCounter,
+  readString,
   uint32,
 } from "./fields.ts";
 import { HEADER, isPlainRecord, putRecord, RECORD, recordSize } from "./log-record.ts";
@@ -63,11 +64,6 @@ function readId(reader: ProtoReader): JobId {
   return { offset, attempt, dead };
 }
 
-function readText(reader: ProtoReader, tag: number): string {
-  const length = expect(reader, tag).length();
-  return length === 0 ? "" : reader.viewOfNext(length).toString();
-}
-
 function outcomeSize(id: JobId, error: string | undefined, results: Uint8Array): number {
   const errorSize = error === undefined ? 0 : fieldSize(textSize(error));
   return fieldSize(idSize(id)) + errorSize + fieldSize(results.length);
@@ -105,7 +101,7 @@ export const decodePlainOutcomes = plainDecoder((reader): WorkRequest | undefine
       const end = reader.length() + reader.at;
       const id = readId(expect(reader, OUTCOME.id));
       const hasError = reader.bytes[reader.at] === OUTCOME.error;
-      const error = hasError ? readText(reader, OUTCOME.error) : undefined;
+      const error = hasError ? readString(expect(reader, OUTCOME.error)) : undefined;
       const length = expect(reader, OUTCOME.results).length();
       const results = length === 0 ? NO_BYTES : reader.viewOfNext(length);
       outcomes.push(error === undefined ? { id, results } : { id, error, results });
@@ -160,7 +156,7 @@ export const decodePlainJobs = plainDecoder((reader): WorkResponse | undefined =
       const end = reader.length() + reader.at;
       const id = readId(expect(reader, JOB.id));
       const record = readRecord(expect(reader, JOB.record));
-      jobs.push({ id, record, lastError: readText(reader, JOB.lastError) });
+      jobs.push({ id, record, lastError: readString(expect(reader, JOB.lastError)) });
       if (reader.at !== end) return undefined;
     } else return undefined;
   }
@@ -179,7 +175,7 @@ function readRecord(reader: ProtoReader): LogRecord {
   const headers: LogRecord["headers"][number][] = [];
   while (next() === RECORD.headers) {
     const headerEnd = expect(reader, RECORD.headers).length() + reader.at;
-    const name = expect(reader, HEADER.name).view().toString();
+    const name = readString(expect(reader, HEADER.name));
     headers.push({ name, value: expect(reader, HEADER.value).view() });
     if (reader.at !== headerEnd) reader.fail("a further field");
   }

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { viewOf } from "../../../src/common/frame.ts";
 import { randomInteger, seededRandom } from "../../../src/common/platform.ts";
 import { CODECS } from "../../../src/storage/compression/codecs.ts";
-import { inflateBlock } from "../../../src/storage/compression/compressed-file.ts";
+import { compressBlock, inflateBlock } from "../../../src/storage/compression/compressed-file.ts";
 import {
   inflatingFileSystem,
   plainBytes,
@@ -63,14 +63,30 @@ describe("a block of lz4", () => {
     const run = fc.tuple(fc.uint8Array({ minLength: 1, maxLength: 20 }), fc.nat(600));
     const property = fc.property(fc.array(run, { minLength: 1 }), fc.nat(), (runs, cut) => {
       const plain = Buffer.concat(runs.map(([unit, bytes]) => Buffer.alloc(bytes + 1, unit)));
-      const stored = CODECS.lz4.compress(plain);
+      const { stored } = compressBlock("lz4", plain);
 
-      expect(plain.equals(CODECS.lz4.decompress(stored, plain.length))).toBe(true);
+      expect(plain.equals(inflated(stored, plain.length))).toBe(true);
       const end = cut % Math.min(stored.length, plain.length);
       expect(inflated(stored.subarray(0, end), plain.length)).toBeUndefined();
     });
     await fc.assert(property, { numRuns: rounds(100) });
   });
+
+  // The encoder's frame would have several blocks if it cut its input at one of these sizes.
+  it.each([1, 1 << 16, (1 << 16) + 1, (1 << 18) + 1, 1 << 20])(
+    "is read as it was written with %i bytes, whether or not they shrink",
+    (bytes) => {
+      const random = seededRandom(bytes);
+      const noise = Buffer.alloc(bytes).map(() => randomInteger(random, 0, 255));
+      const halfNoise = Buffer.from(noise).fill("text", bytes >> 1);
+
+      for (const plain of [noise, halfNoise]) {
+        const { stored } = compressBlock("lz4", plain);
+        expect(stored.length < bytes).toBe(plain === halfNoise && bytes > 1);
+        expect(plain.equals(inflated(stored, bytes))).toBe(true);
+      }
+    },
+  );
 
   it("leaves the decoder working, whatever its bytes are", async () => {
     const { plain } = await sealedSegment();
@@ -79,7 +95,7 @@ describe("a block of lz4", () => {
 
     const lengths = new Set<number | undefined>();
     for (let round = 0; round < 2000; round++) {
-      const changed = intact.slice();
+      const changed = Uint8Array.from(intact);
       changed[randomInteger(random, 0, changed.length - 1)] = randomInteger(random, 0, 255);
       lengths.add(inflated(changed, plain.length)?.length);
     }

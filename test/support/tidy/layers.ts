@@ -25,7 +25,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   storage: {
     folders: ["common"],
     types: ["raft"],
-    packages: ["@aws-sdk/", "lru-cache", "lz4-wasm-nodejs"],
+    packages: ["@aws-sdk/", "@platformatic/wasm-utils", "lru-cache"],
   },
   statemachine: { folders: ["common"], types: ["raft"] },
   wire: { folders: ["common"], packages: [...GRPC, "@opentelemetry/api", "protobufjs"] },

@@ -1,3 +1,4 @@
+import type { MethodDefinition } from "@grpc/grpc-js";
 import * as fc from "fast-check";
 import { checkNumbers } from "../../../src/wire/method.ts";
 
@@ -22,4 +23,13 @@ export function stockAnswer(decode: (bytes: Buffer) => object, bytes: Buffer): o
   } catch {
     return undefined;
   }
+}
+
+/** Returns the bytes as protobufjs writes the same message, which is without default values. */
+export function withoutDefaults(
+  call: MethodDefinition<object, object>,
+  side: "request" | "response",
+  bytes: Buffer,
+): Buffer {
+  return call[`${side}Serialize`](call[`${side}Deserialize`](bytes));
 }

@@ -20,7 +20,7 @@ import {
   decodePlainResult,
   encodePlainResult,
 } from "../../../src/wire/codecs/append-entries.ts";
-import { mangled, stockAnswer } from "./corrupt-messages.ts";
+import { mangled, stockAnswer, withoutDefaults } from "./corrupt-messages.ts";
 
 type Call = MethodDefinition<object, object>;
 
@@ -58,11 +58,11 @@ const response: fc.Arbitrary<AppendStreamResponse> = fc.record({
 });
 
 describe("a plain AppendStream request", () => {
-  it("is encoded to the bytes of protobufjs, and decoded again", async () => {
+  it("is encoded to the message of protobufjs, and decoded again", async () => {
     await fc.assert(
       fc.property(request, (message) => {
         const bytes = encodePlainRequest(message);
-        expect(bytes?.equals(stock.requestSerialize(message))).toBe(true);
+        expect(withoutDefaults(stock, "request", bytes)).toEqual(stock.requestSerialize(message));
         expect(decodePlainRequest(bytes as Buffer)).toEqual(message);
       }),
     );
@@ -102,11 +102,11 @@ describe("a plain AppendStream request", () => {
 });
 
 describe("a plain AppendStream response", () => {
-  it("is encoded to the bytes of protobufjs, and decoded again", async () => {
+  it("is encoded to the message of protobufjs, and decoded again", async () => {
     await fc.assert(
       fc.property(response, (message) => {
         const bytes = encodePlainResponse(message);
-        expect(bytes?.equals(stock.responseSerialize(message))).toBe(true);
+        expect(withoutDefaults(stock, "response", bytes)).toEqual(stock.responseSerialize(message));
         expect(decodePlainResponse(bytes as Buffer)).toEqual(message);
       }),
     );
@@ -189,11 +189,13 @@ describe("a plain AppendEntries response", () => {
     readersWait: fc.option(fc.boolean(), { nil: undefined }),
   });
 
-  it("is encoded to the bytes of protobufjs, and decoded again", async () => {
+  it("is encoded to the message of protobufjs, and decoded again", async () => {
     await fc.assert(
       fc.property(result, (message) => {
         const bytes = encodePlainResult(message);
-        expect(bytes?.equals(stockEntries.responseSerialize(message))).toBe(true);
+        expect(withoutDefaults(stockEntries, "response", bytes)).toEqual(
+          stockEntries.responseSerialize(message),
+        );
         expect(decodePlainResult(bytes as Buffer)).toEqual(message);
       }),
     );

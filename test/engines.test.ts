@@ -41,8 +41,9 @@ describe("the versions of Node in package.json", () => {
     expect([root?.engines?.node, OURS]).toEqual([">=26.15.0", ">=26.15.0"]);
   });
 
-  it("are those of the README", () => {
+  it("are those of the README and the manual", () => {
     expect(read("README.md")).toContain("Node 26.15 or later");
+    expect(read("docs/reference/versions.md")).toContain("| Node.js | 26.15 or later |");
   });
 
   it.each([

@@ -194,7 +194,7 @@ describe("A worker on a topic", () => {
     start(() => undefined);
     await cluster.sleep(1000);
 
-    await cluster.kill("n1");
+    cluster.kill("n1");
     await cluster.sleep(35_000);
     await cluster.restart("n1");
     await fill(2, ["later"]);

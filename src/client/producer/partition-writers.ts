@@ -18,7 +18,7 @@ export interface WriterEvents
     Pick<SessionEvents, "ended" | "heardOfPartitions"> {
   /** Called when the first writer starts, and when the last one stops. */
   readonly running: (isRunning: boolean) => void;
-  readonly attemptFailed: (writer: PartitionWriter) => void;
+  readonly attemptFailed: (writer: PartitionWriter, error: LogError, isLast: boolean) => void;
 }
 
 /** Writes a producer's appends to one partition, in order. */
@@ -42,7 +42,7 @@ export class PartitionWriter {
     this.sender = new BatchSender(context, limits, this.buffer, this.backlog);
     this.session = new ProducerSession(context, this.buffer, this.sender, options, {
       ...events,
-      attemptFailed: () => events.attemptFailed(this),
+      attemptFailed: (error, isLast) => events.attemptFailed(this, error, isLast),
     });
   }
 

@@ -44,7 +44,8 @@ export interface SessionEvents {
   readonly running: (isRunning: boolean) => void;
   /** Called before anything is sent, and whenever a node reports the number of partitions. */
   readonly heardOfPartitions: (partitions: number | undefined) => void;
-  readonly attemptFailed: () => void;
+  /** @param isLast true if the session gives up, and rejects the appends that it still has then */
+  readonly attemptFailed: (error: LogError, isLast: boolean) => void;
   /** Called when the producer has lost its name. */
   readonly ended: (reason: LogError) => void;
 }
@@ -220,11 +221,11 @@ export class ProducerSession {
       if (this.#name !== undefined && reason.code === "SEQUENCE_CONFLICT") this.#end(reason);
       if (closing.aborted) this.#end(LogError.from(closing.reason));
       const final = this.#ended ?? end;
+      this.#events.attemptFailed(final ?? reason, final !== undefined);
       if (final !== undefined) this.#rejectAll(final);
 
       this.#lastFailure = retries.last;
       this.#isRefused = reason.code === "BACKPRESSURE" || reason.code === "STORAGE_FULL";
-      this.#events.attemptFailed();
       await retries.pause(reason, signal);
     }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
+import { breakPartition as breakCalls } from "../../support/broken-partition.ts";
 import { keysOf, startedTopic } from "./producer-rig.ts";
 
 const KEYS = keysOf(24);
@@ -107,6 +108,35 @@ describe("A producer on a topic", () => {
     expect(new Set(partitionsOf(acks))).toEqual(new Set([0, 2]));
     expect(producer.bufferedBytes).toBeGreaterThan(0);
     expect(await run(failure)).toMatchObject({ outcome: "failed" });
+  });
+
+  it.each([0, 1])("gives the others the records without a key if %i is corrupt", async (at) => {
+    const { client, run, stored } = await startedTopic();
+    using _fault = breakCalls("rides", at, "CORRUPT");
+    const producer = client.log("rides").producer();
+
+    await run(Promise.all(KEYS.map((value) => producer.append(value))));
+
+    expect((await stored()).flat()).toHaveLength(KEYS.length);
+    const keyed = producer.append({ key: keyIn(at), value: "a" });
+    await expect(run(keyed)).rejects.toMatchObject({ code: "CORRUPT", outcome: "failed" });
+  });
+
+  it("moves the records without a key that a partition has refused, and keeps the rest", async () => {
+    const { breakPartition, client, run, stored } = await startedTopic();
+    const producer = client.log("rides").producer();
+    await run(Promise.all([0, 1, 2].map((at) => producer.append({ key: keyIn(at), value: "a" }))));
+    const repair = await breakPartition(1);
+
+    const keyed = ["b", "c"].map((value) => producer.append({ key: keyIn(1), value }));
+    await run(Promise.all(KEYS.map((value) => producer.append(value))));
+    repair();
+    await run(Promise.all(keyed));
+
+    const partitions = await stored();
+    expect(partitions[1].map(({ value }) => value)).toEqual(["a", "b", "c"]);
+    expect(partitions.flat()).toHaveLength(KEYS.length + 5);
+    expect(producer.bufferedBytes).toBe(0);
   });
 
   it("limits the buffer, and stops after a failure, for all partitions together", async () => {

@@ -7,9 +7,7 @@ export let warn = (text: string): void => {
   process.emitWarning(text, "BalsaWarning");
 };
 
-/**
- * The usage mistakes of all clients in this process. Each is reported once, as a process warning.
- */
+/** All clients of this process share it, so that they do not repeat each other's warnings. */
 export const usageChecks = new UsageChecks((text) => warn(text));
 
 /** Sends the client library's warnings to `to`, so that the `balsa` command can format them. */

@@ -3,8 +3,8 @@ import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
 import { storedName } from "../common/partition-name.ts";
 
 /**
- * Refuses options that name another log, or that are themselves a log. Other unknown options are
- * harmless, but ignoring this one would make the call write to the wrong log, or trim it.
+ * Refuses options that name another log, or that are themselves a log. The hint names the right
+ * handle, which the check of unknown options cannot do.
  * @param own the log that the call works on
  * @throws LogError INVALID_ARGUMENT
  */
@@ -24,38 +24,8 @@ export function refuseOtherLog(options: object | undefined, own: string = DEFAUL
   });
 }
 
-/**
- * Refuses `dryRun` for a call that does not support it. The caller wants nothing changed, so a
- * warning would come too late.
- * @throws LogError INVALID_ARGUMENT
- */
-export function refuseDryRun(options: object | undefined): void {
-  const given: { readonly dryRun?: unknown } | undefined = options;
-  if (given?.dryRun !== true) return;
-  throw new LogError("INVALID_ARGUMENT", "this call has no dry run, so nothing was changed", {
-    hint: "leave out dryRun to make the change; only the changes of members have a dry run",
-  });
-}
-
 /** Recognizes a log handle by `admin`, its only own property, which survives spreading. */
 function isHandle(value: unknown): value is { readonly name: string } {
   const { admin } = Object(value) as { readonly admin?: { readonly trim?: unknown } };
   return typeof admin === "object" && typeof admin?.trim === "function";
-}
-
-const LIKE_SOURCE = /^(s[ou]*r[ou]*[cs]e?s?|source_?name|(source|from|input)_?log)$/i;
-
-/**
- * Refuses a misspelled `source` option. Ignoring it would make the group read its own results.
- * @throws LogError INVALID_ARGUMENT
- */
-export function refuseMisspeltSource(options: { readonly source?: unknown }): void {
-  const [name] =
-    Object.entries(options).find(
-      ([key, value]) => typeof value === "string" && LIKE_SOURCE.test(key),
-    ) ?? [];
-  if (name === undefined || options.source !== undefined) return;
-  throw new LogError("INVALID_ARGUMENT", `a group has no option "${name}"`, {
-    hint: '{ source: "orders" } names the log that it reads',
-  });
 }

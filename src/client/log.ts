@@ -14,7 +14,7 @@ import {
   type GroupConsumer,
   type GroupOptions,
 } from "./groups/group-api.ts";
-import { refuseMisspeltSource, refuseOtherLog } from "./log-option.ts";
+import { refuseOtherLog } from "./log-option.ts";
 import type { AnyNames } from "./usage-checks.ts";
 import type { Producer, Writer, WriterOwner } from "./producer/producer.ts";
 import { LogQueue, OpenWorkers, type Queue } from "./queues/queue.ts";
@@ -139,7 +139,6 @@ export class LogHandle implements Log {
 
   group<V = Uint8Array>(name: string, options?: GroupOptions<V>): GroupConsumer<V> {
     options ??= {};
-    refuseMisspeltSource(options);
     refuseMissingKey(options);
     this.#check("group()", options, GROUP_OPTIONS);
     const group: TopicGroup<V> = new TopicGroup<V>(

@@ -1,5 +1,7 @@
 import { invalid } from "../common/errors.ts";
-import { editDistance, nearest } from "../common/text/nearest.ts";
+import type { Clock } from "../common/platform.ts";
+import { systemClock } from "../common/system-platform.ts";
+import { nearest } from "../common/text/nearest.ts";
 import { classOf } from "../common/realms.ts";
 import { kindOf } from "./shown-values.ts";
 
@@ -54,31 +56,40 @@ export type Signatures<Api> = {
     : never;
 };
 
-/** The most mistakes that are reported and remembered for each kind of call. */
+/** Within one period, each kind of call reports this many mistakes, and each of them once. */
 const MAX_MISTAKES = 20;
+const PERIOD_MS = 60_000;
+const MAX_MISTAKE_LENGTH = 256;
 const MAX_NAME_LENGTH = 64;
 
-const LIMITS: ReadonlySet<string> = new Set(["signal", "timeoutMs"]);
-
-function hasOnlyLimits(names: AnyNames): boolean {
-  return Object.keys(names).every((name) => LIMITS.has(name));
-}
-
-/**
- * Checks options, since plain JavaScript has no compiler that would. It refuses a mistake that
- * would change the result, and warns once of each other mistake.
- */
+/** Checks the options that a user's program gives, and warns of what no call can throw. */
 export class UsageChecks {
   readonly #warn: (text: string) => void;
+  readonly #clock: Pick<Clock, "nowMs">;
   readonly #reported = new Map<string, Set<string>>();
+  #periodEndMs = Number.NEGATIVE_INFINITY;
 
-  constructor(warn: (text: string) => void) {
+  constructor(warn: (text: string) => void, clock: Pick<Clock, "nowMs"> = systemClock) {
     this.#warn = warn;
+    this.#clock = clock;
   }
 
   /** @param call the call as the user wrote it, such as `tail()` */
   report(call: string, mistake: string, text: () => string): void {
-    if (this.#isNew(call, mistake)) this.#emit(call, text());
+    const nowMs = this.#clock.nowMs();
+    if (nowMs >= this.#periodEndMs) {
+      this.#reported.clear();
+      this.#periodEndMs = nowMs + PERIOD_MS;
+    }
+
+    const reported = this.#reported.getOrInsertComputed(call, () => new Set());
+    const short = mistake.slice(0, MAX_MISTAKE_LENGTH);
+    if (reported.size >= MAX_MISTAKES || reported.has(short)) return;
+    reported.add(short);
+
+    const isLast = reported.size === MAX_MISTAKES;
+    const pause = isLast ? " Further warnings of this kind are left out for up to a minute." : "";
+    this.#warn(`${call} ${text()}${pause}`);
   }
 
   /**
@@ -90,43 +101,18 @@ export class UsageChecks {
   }
 
   /**
-   * Refuses misspelled names and unknown values in `given`, and reports its other unknown names.
+   * Does what {@link rejectUnknownOptions} does, for options that may be left out or null.
    * @throws LogError INVALID_ARGUMENT
    */
-  checkOptions(call: string, given: unknown, names: AnyNames, path = ""): void {
-    if (given === undefined || given === null) return;
-    if (!isOptions(given)) {
-      const place = path === "" ? "its options" : `"${path.slice(0, -1)}"`;
-      const advice = `Write { ${listOf(names)} }.`;
-      // `isNew && { … }` means no options, and a lost time limit leaves the result as it is. The
-      // call itself checks the value of a single option.
-      if (path === "" && given !== false && !hasOnlyLimits(names)) {
-        throw invalid(`the options of ${call} are ${kindOf(given)}`, advice);
-      }
-      return this.report(call, path, () => `ignores ${kindOf(given)} as ${place}. ${advice}`);
-    }
-
-    let hasUnknown = false;
-    for (const name in given) {
-      const rule = Object.hasOwn(names, name) ? names[name] : undefined;
-      if (rule === undefined) hasUnknown = true;
-      else if (rule !== true) this.#checkValue(call, path + name, given[name], rule);
-    }
-
-    // The program may pass a record, an entry or an acknowledgement in place of `{ offset }`.
-    const isPlace = hasUnknown && "offset" in names && ("term" in given || "value" in given);
-    if (isPlace) return;
-    if (hasUnknown) {
-      refuseMisspelt(call, given, names, path);
-      refuseMisplaced(call, given, names, path);
-      this.#reportNames(call, given, names, path);
-    }
-    if (alternatives.has(names)) refuseSurplus(call, given, names, path);
+  checkOptions(call: string, given: unknown, names: AnyNames): void {
+    // `isNew && { … }` means no options.
+    if (given === undefined || given === null || given === false) return;
+    rejectUnknownOptions(call, given, names, "", true);
   }
 
   /**
    * Wraps `api`, whose methods all return promises, so that they check their arguments first.
-   * @param prefix what precedes a method's name in warnings, such as `admin.`
+   * @param prefix what precedes a method's name in errors, such as `admin.`
    */
   checking<Api extends object>(prefix: string, api: Api, signatures: Signatures<Api>): Api {
     const methods = Object.entries(api as Record<string, (...args: unknown[]) => unknown>);
@@ -148,56 +134,11 @@ export class UsageChecks {
 
     return Object.fromEntries(checked) as Api;
   }
-
-  #checkValue(call: string, name: string, value: unknown, rule: Exclude<Rule, true>): void {
-    if (rule === "opaque" || value === undefined || value === null) return;
-
-    if (rule === "boolean" || "oneOf" in rule) return checkChoice(name, value, rule);
-
-    // An option with nested names may also be a word or a boolean: `from: "end"`, `retry: false`.
-    if (typeof value !== "string" && typeof value !== "boolean") {
-      this.checkOptions(call, value, rule, `${name}.`);
-    }
-  }
-
-  #reportNames(call: string, given: Record<string, unknown>, names: AnyNames, path: string): void {
-    const unknown = this.#newNames(call, given, names, path);
-    if (unknown.length === 0) return;
-    const advice = unknown.map(
-      (name) => adviceFor(name, names) ?? `The names are ${listOf(names)}.`,
-    );
-    const options = unknown.length === 1 ? "option" : "options";
-    const shown = quoted(unknown.map((name) => path + name));
-    this.#emit(call, `ignores the ${options} ${shown}. ${[...new Set(advice)].join(" ")}`);
-  }
-
-  /** Returns the unknown names that were not reported yet. Undefined values are harmless. */
-  #newNames(call: string, given: Record<string, unknown>, names: AnyNames, path: string): string[] {
-    return Object.keys(given).filter(
-      (name) =>
-        !Object.hasOwn(names, name) && given[name] !== undefined && this.#isNew(call, path + name),
-    );
-  }
-
-  #isNew(call: string, mistake: string): boolean {
-    const reported = this.#reported.getOrInsertComputed(call, () => new Set());
-    const short = mistake.slice(0, MAX_NAME_LENGTH);
-    if (reported.size >= MAX_MISTAKES || reported.has(short)) return false;
-    reported.add(short);
-    return true;
-  }
-
-  #emit(call: string, text: string): void {
-    const isLast = this.#reported.get(call)?.size === MAX_MISTAKES;
-    this.#warn(
-      `${call} ${text}${isLast ? " Further mistakes of this kind are not reported." : ""}`,
-    );
-  }
 }
 
 /**
- * Refuses all unknown names and unknown values in `given`. Calls that have done so since their
- * first release use this instead of warnings, because no working program can have such a mistake.
+ * Refuses all unknown names and values in `given`, since plain JavaScript has no compiler that
+ * would. A name without a value is harmless.
  * @throws LogError INVALID_ARGUMENT
  */
 export function rejectUnknownOptions(
@@ -205,15 +146,20 @@ export function rejectUnknownOptions(
   given: unknown,
   names: AnyNames,
   path = "",
+  allowsNull = false,
 ): void {
   if (given === undefined || given === null || !isOptions(given)) {
     const place = path === "" ? `the options of ${call} are` : `${path.slice(0, -1)} is`;
     throw invalid(`${place} ${kindOf(given)}`, `write { ${listOf(names)} }`);
   }
 
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined) continue;
+  // The program may pass a record, an entry or an acknowledgement in place of `{ offset }`.
+  if ("offset" in names && ("term" in given || "value" in given)) return;
+
+  for (const name in given) {
+    const value = given[name];
     const rule = Object.hasOwn(names, name) ? names[name] : undefined;
+    if (value === undefined || rule === true || rule === "opaque") continue;
     if (rule === undefined) {
       throw invalid(
         `${call} has no option ${quoted([path + name])}`,
@@ -221,17 +167,22 @@ export function rejectUnknownOptions(
       );
     }
 
-    if (rule === true || rule === "opaque") continue;
-    if (rule === "boolean" || "oneOf" in rule) checkChoice(name, value, rule);
-    else if (typeof value === "object") rejectUnknownOptions(call, value, rule, `${name}.`);
+    if (value === null && (allowsNull || rule === "boolean")) continue;
+    if (rule === "boolean" || "oneOf" in rule) checkChoice(path + name, value, rule);
+    // An option with nested names may have a plain value too, which the call itself checks.
+    else if (typeof value === "object") {
+      rejectUnknownOptions(call, value, rule, `${path}${name}.`, allowsNull);
+    }
   }
+
+  if (alternatives.has(names)) refuseSurplus(call, given, names, path);
 }
 
 /** Refuses a value that is not among the choices, such as the text "false" for a boolean. */
 function checkChoice(name: string, value: unknown, rule: "boolean" | AnyNames): void {
   const choices = rule === "boolean" ? undefined : Object.keys(rule["oneOf"] as AnyNames);
   const isText = typeof value === "string";
-  if (choices ? isText && choices.includes(value) : typeof (value ?? false) === "boolean") return;
+  if (choices ? isText && choices.includes(value) : typeof value === "boolean") return;
   throw invalid(
     `${name} is ${isText ? quoted([value]) : kindOf(value)}`,
     `give ${choices ? quoted(choices, " or ") : "true or false"}, or leave it out`,
@@ -254,6 +205,7 @@ const SYNONYMS: readonly (readonly [words: RegExp, name: string, written?: strin
   [/prefix$/i, "prefix"],
   [/^(encode|decode|encoding|format|json|(de)?serializer)$/i, "codec", "codec: codecs.json()"],
   [/^(address(es)?|brokers|hosts?|servers?|urls?|nodes)$/i, "endpoints"],
+  [/^(src|source_?name|(source|from|input)_?log)$/i, "source"],
   [/^(abort|cancel)/i, "signal"],
   [/^(deadline|max_?wait)/i, "timeoutMs"],
   [/^(limit|count|size|batch_?size)$/i, "maxRecords"],
@@ -281,58 +233,12 @@ const ELSEWHERE: readonly (readonly [words: RegExp, advice: string])[] = [
   [/^(from|to|keyPrefix)$/, "It is an option of tail()."],
   [/^backward$/, "It is an option of read()."],
   [/^(untilEmpty|drain|burst)$/i, "A worker runs until its signal aborts."],
-  [/^dryRun$/i, "Only the changes of members have a dry run."],
+  [/^dryRun$/i, "This call has no dry run, so nothing was changed."],
+  [
+    /^(job|msg|message|dedup[a-z]*)_?id$|^idempot/i,
+    "A named producer, or a key with ifOffset: null, stores a record only once.",
+  ],
 ];
-
-/**
- * Refuses a name that means an option of this call, since the call would do something else than
- * was asked. Other unknown names may belong to a program's own object, and only cause a warning.
- * @throws LogError INVALID_ARGUMENT
- */
-function refuseMisspelt(
-  call: string,
-  given: Record<string, unknown>,
-  names: AnyNames,
-  path: string,
-): void {
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined || Object.hasOwn(names, name)) continue;
-    const meant = synonymOf(name, names)?.[1] ?? nearMissOf(name, names);
-    if (meant === undefined || given[meant] !== undefined) continue;
-    // These change how long a call tries, and not its result.
-    if (meant === "timeoutMs" || meant === "retry") continue;
-    throw invalid(`${call} has no option ${quoted([path + name])}`, adviceFor(name, names) ?? "");
-  }
-}
-
-/** This is stricter than a suggestion, because `sourceMap` is a word of its own, and no typo. */
-function nearMissOf(name: string, names: AnyNames): string | undefined {
-  const meant = nearest(name, Object.keys(names));
-  if (meant === undefined || meant.startsWith(name)) return meant;
-  return editDistance(name.toLowerCase(), meant.toLowerCase()) <= 2 ? meant : undefined;
-}
-
-/** Options that would decide what a call reads or writes, if the call had them. */
-const DECISIVE: ReadonlySet<string> = new Set([
-  ...["topic", "partition", "clusterId", "codec", "key", "keyPrefix", "headers"],
-  ...["from", "to", "backward", "expect", "ifOffset", "delayMs", "runAt", "sequence"],
-]);
-
-/** @throws LogError INVALID_ARGUMENT if `given` has a decisive option of another call */
-function refuseMisplaced(
-  call: string,
-  given: Record<string, unknown>,
-  names: AnyNames,
-  path: string,
-): void {
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined || Object.hasOwn(names, name) || !DECISIVE.has(name)) continue;
-    // A program may give one object to all calls, and those without options handle no values.
-    if (name === "codec" && hasOnlyLimits(names)) continue;
-    const advice = ELSEWHERE.find(([words]) => words.test(name))?.[1];
-    throw invalid(`${call} has no option ${quoted([path + name])}`, advice ?? "");
-  }
-}
 
 /** @throws LogError INVALID_ARGUMENT if `given` has several of the alternatives in `names` */
 function refuseSurplus(

@@ -203,21 +203,17 @@ function checkValues(options: NodeOptions<unknown, Saved>): void {
     throw invalid(`snapshotEveryBytes is ${kindOf(snapshotEveryBytes)}`, "give a number of bytes");
   }
 
-  if (log !== undefined && typeof log !== "string") {
-    const text = `reads ${kindOf(log)} as log: "json". Give ${LOG_FORMATS.join(", ")}, or none.`;
-    usageChecks.report("createNode()", "log", () => text);
+  if (log !== undefined && log !== null && typeof log !== "string") {
+    throw invalid(`log is ${kindOf(log)}`, `give ${LOG_FORMATS.join(", ")}, or leave it out`);
   }
 }
 
-/** Warns of options only, because an event passes its own arguments to a listener. */
-function withoutOptions<T>(call: string, method: () => T): () => T {
+/** Refuses options only, because an event passes its own arguments to a listener. */
+function withoutOptions<T>(call: string, method: () => Promise<T>): () => Promise<T> {
   return (given?: object) => {
-    if (isObjectLiteral(given)) {
-      for (const name of Object.keys(given)) {
-        usageChecks.report(call, name, () => `has no options, and ignores "${name}".`);
-      }
-    }
-    return method();
+    const [name] = isObjectLiteral(given) ? Object.keys(given) : [];
+    if (name === undefined) return method();
+    return Promise.reject(invalid(`${call} has no option "${name}"`, "call it without arguments"));
   };
 }
 

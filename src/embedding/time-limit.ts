@@ -1,5 +1,5 @@
-import { usageChecks } from "../client/client-warnings.ts";
-import { LogError } from "../common/errors.ts";
+import { shownOption } from "../client/shown-values.ts";
+import { invalid, LogError } from "../common/errors.ts";
 import type { Scheduler } from "../common/platform.ts";
 import { within } from "../common/scope.ts";
 import type { StateCallOptions } from "./state-machine.ts";
@@ -14,9 +14,7 @@ export function timeoutIn(
 ): number {
   const given: unknown = options.timeoutMs ?? defaultMs;
   if (!Number.isNaN(Number(given))) return Number(given);
-  const text = `ignores "timeoutMs", and waits for ${defaultMs} ms. Give a number of milliseconds.`;
-  usageChecks.report(call, "timeoutMs", () => text);
-  return defaultMs;
+  throw invalid(`timeoutMs of ${call} is ${shownOption(given)}`, "give a number of milliseconds");
 }
 
 /**

@@ -152,8 +152,6 @@ describe("A named log", () => {
       expect(() => client.group("g", { [name]: "orders" })).toThrow(`no option "${name}"`);
     }
     expect(() => client.group("g", { topic: "shop" } as object)).toThrow("chooses a log");
-    const config = { sourceMap: true, src: 1 };
-    expect(client.group("g", config).generation).toBe(0);
   });
 
   it("is found again by the test cluster after it was deleted and created", async () => {

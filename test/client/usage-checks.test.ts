@@ -1,26 +1,11 @@
-import { describe, expect, it, vi } from "vitest";
-import { usageChecks } from "../../src/client/client-warnings.ts";
-import { UsageChecks, type Names } from "../../src/client/usage-checks.ts";
+import { describe, expect, it } from "vitest";
+import { type Names, rejectUnknownOptions, UsageChecks } from "../../src/client/usage-checks.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
 import { type Client, codecs, connect } from "../../src/index.ts";
 
 /** Plain JavaScript has no compiler that would refuse the options. */
 const js = (given: unknown) => given as never;
-
-/**
- * Returns the process warnings during `action`. Each is emitted only once, so tests use new names.
- * A mistake without a name may have been made by another test file, so those are counted afresh.
- */
-async function warningsOf(action: () => unknown): Promise<string[]> {
-  using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-  const fresh = new UsageChecks((text) => process.emitWarning(text, "BalsaWarning"));
-  using _ = vi.spyOn(usageChecks, "report").mockImplementation(fresh.report.bind(fresh));
-  await action();
-  return emit.mock.calls
-    .filter(([, type]) => type === js("BalsaWarning"))
-    .map(([text]) => `${text}`);
-}
 
 async function start(compacts = false): Promise<{ cluster: TestCluster; client: Client }> {
   const settings = compacts ? ({ cleanupPolicy: "compact" } as const) : undefined;
@@ -125,7 +110,7 @@ describe("A start time", () => {
     5_000_000_000,
   ])("is not confused with %o", async (from) => {
     const { client } = await start();
-    expect(await warningsOf(() => client.tail({ from: js(from) }))).toEqual([]);
+    expect(() => client.tail({ from: js(from) })).not.toThrow();
   });
 });
 
@@ -309,10 +294,8 @@ describe("A dry run of a call that does not support one", () => {
     const orders = await client.logs.create("orders");
     await orders.producer().append({ value: "kept" });
     const [dryRun, refused] = [js({ dryRun: true }), { code: "INVALID_ARGUMENT" }];
-    await warningsOf(async () => {
-      await expect(orders.admin.trim(1, dryRun)).rejects.toMatchObject(refused);
-      await expect(client.logs.delete("orders", dryRun)).rejects.toMatchObject(refused);
-    });
+    await expect(orders.admin.trim(1, dryRun)).rejects.toMatchObject(refused);
+    await expect(client.logs.delete("orders", dryRun)).rejects.toMatchObject(refused);
     expect(await orders.offsets()).toEqual({ logStartOffset: 0, highWatermark: 1 });
   });
 });
@@ -382,7 +365,7 @@ describe("A misspelled option", () => {
 });
 
 describe("An unknown option", () => {
-  it("gives one warning in every call of a client", async () => {
+  it("is refused by every call of a client", async () => {
     const { client, cluster } = await start(true);
     await cluster.append({ key: "k", value: "v" });
     const odd = js({ odd: 1 });
@@ -416,15 +399,22 @@ describe("An unknown option", () => {
       "cluster.leader()": () => cluster.leader(odd),
       "cluster.until()": () => cluster.until(() => true, odd),
       "createTestCluster()": () => createTestCluster(1, js({ odd: 1, seed: 1 })),
-      "createNode()": () => expect(createNode(odd)).rejects.toThrow("data-dir"),
-      "connect()": () => expect(connect(odd)).rejects.toThrow("no endpoint"),
+      "createNode()": () => createNode(odd),
+      "connect()": () => connect(odd),
     };
 
     for (const [name, call] of Object.entries(calls)) {
-      expect(await warningsOf(call)).toEqual([
-        expect.stringContaining(`${name} ignores the option "odd"`),
-      ]);
+      await expect(Promise.try(call)).rejects.toThrow(`${name} has no option "odd"`);
     }
+  });
+
+  it.each(["jobId", "msgID"])("stores nothing if it was to prevent a repeat: %s", async (name) => {
+    const { client, cluster } = await start();
+
+    const append = client.producer().append("payment", { [name]: "p-1" });
+
+    await expect(append).rejects.toThrow(refusal(`no option "${name}"`, "only once"));
+    expect(await cluster.read()).toEqual([]);
   });
 
   it("is refused as a second position, but a record stands for its offset", async () => {
@@ -445,34 +435,41 @@ describe("An unknown option", () => {
 
     expect(() => client.view(js({ topic: "orders" }))).toThrow(refusal('"topic"', "client.log("));
     expect(() => client.producer(js({ delayMs: 9 }))).toThrow(refusal('"delayMs"', "each append"));
-    expect(() => client.tail(js(5))).toThrow(refusal("options of tail() are 5", "Write { from"));
+    expect(() => client.tail(js(5))).toThrow(refusal("options of tail() are 5", "write { from"));
     await expect(client.read(0, 9, js({ key: "k" }))).rejects.toThrow('no option "key"');
     await expect(put({ headers: {} })).rejects.toThrow(refusal('"headers"', "append({ key, value"));
 
     expect(await cluster.read()).toEqual([]);
   });
 
-  it("accepts a shared object with a codec in calls that handle no values", async () => {
+  it("is not found in anything that a program may validly pass", async () => {
     const { client } = await start(true);
-    const shared = { codec: codecs.text, timeoutMs: 9000 };
 
-    const warnings = await warningsOf(async () => {
-      expect(await client.offsets(shared)).toMatchObject({ highWatermark: 0 });
-      expect(await client.read(0, 1, shared)).toEqual([]);
-    });
-    expect(warnings).toEqual([expect.stringContaining('ignores the option "codec"')]);
+    const ack = await client.view({ codec: codecs.text }).put("k", "v", { timeoutMs: 900 });
+    await client.producer().append({ key: "k", value: "" }, { timeoutMs: undefined });
+    await client.admin.seekGroup("g", ack, { create: true });
+    await client.admin.status(Object.create(null) as object);
+    const options = js({ from: ack, to: "end", absent: undefined, consistency: null });
+
+    expect(await all(client.tail(options))).toHaveLength(2);
+    expect(await client.offsets(js(false))).toMatchObject({ highWatermark: 2 });
   });
+});
 
-  it("gives no warning for anything that a program may validly pass", async () => {
-    const { client } = await start(true);
-    const warnings = await warningsOf(async () => {
-      const ack = await client.view({ codec: codecs.text }).put("k", "v", { timeoutMs: 900 });
-      await client.producer().append({ key: "k", value: "" }, { timeoutMs: undefined });
-      await all(client.tail(js({ from: ack, to: "end", absent: undefined })));
-      await client.admin.seekGroup("g", "end", { create: true });
-      await client.admin.status(Object.create(null) as object);
-    });
-    expect(warnings).toEqual([]);
+describe("Warnings", () => {
+  it("are limited within a minute, and not in their total", () => {
+    const warnings: string[] = [];
+    let nowMs = 0;
+    const checks = new UsageChecks((text) => warnings.push(text), { nowMs: () => nowMs });
+    const fail = (mistake: string) => checks.report("work()", mistake, () => mistake);
+
+    for (let at = 0; at < 99; at++) fail(`error ${at >> 1}`);
+    expect(new Set(warnings).size).toBe(20);
+    expect(warnings.splice(0).at(19)).toContain("left out for up to a minute");
+
+    nowMs = 60_000;
+    for (const mistake of ["no disk", "error 0", "no disk"]) fail(mistake);
+    expect(warnings).toEqual(["work() no disk", "work() error 0"]);
   });
 });
 
@@ -492,50 +489,33 @@ describe("The check of options", () => {
     timeoutMs: true,
   };
 
-  function warningsFor(...options: unknown[]): string[] {
-    const warnings: string[] = [];
-    const mistakes = new UsageChecks((text) => warnings.push(text));
-    for (const given of options) mistakes.checkOptions("tail()", given, NAMES);
-    return warnings;
-  }
-
   it.each<[string, string, unknown]>([
     ['no option "form"', '"from"', { form: "start" }],
     ['no option "prefix"', '"keyPrefix"', { prefix: "a" }],
     ['no option "fromBeginning"', '"from"', { fromBeginning: true }],
     ['no option "from.lats"', '"last"', { from: { lats: 1 } }],
     ['consistency is "eventual"', '"linearizable" or "local"', { consistency: "eventual" }],
-    ["options of tail() are 5000", "Write { from,", 5000],
+    ["options of tail() are 5000", "write { from,", 5000],
     ['session is "true"', "true or false", { session: "true" }],
-  ])("refuses every time: %s", (message, hint, options) => {
-    const warnings = new UsageChecks(() => {});
-    const check = () => warnings.checkOptions("tail()", options, NAMES);
-    expect(check).toThrow(refusal(message, hint));
-    expect(check).toThrow(refusal(message, hint));
+    ['no option "timeout"', '"timeoutMs"', { timeout: 1 }],
+    ['no option "prefix"', '"keyPrefix"', { prefix: "a", keyPrefix: "a" }],
+    ['no option "tls"', "the first argument of connect()", { tls: {} }],
+    ['no option "constructor"', "The names are from, keyPrefix,", { constructor: 2 }],
+    ["from is", "write { offset, last }", { from: new Date(0) }],
+  ])("refuses: %s", (message, hint, options) => {
+    expect(() => rejectUnknownOptions("tail()", options, NAMES)).toThrow(refusal(message, hint));
   });
 
-  it.each<[string, unknown]>([
-    ['Did you mean "timeoutMs"?', { timeout: 1 }],
-    ['ignores the option "prefix"', { prefix: "a", keyPrefix: "a" }],
-    ["the first argument of connect()", { tls: {} }],
-    ['options "a", "constructor". The names are from, keyPrefix,', { a: 1, constructor: 2 }],
-    ["ignores a boolean as its options", false],
-  ])("says once: %s", (text, options) => {
-    expect(warningsFor(options, options)).toEqual([expect.stringContaining(text)]);
+  it("refuses a number of retries", async () => {
+    const { cluster } = await start();
+
+    await expect(cluster.connect(js({ retry: 5 }))).rejects.toThrow(refusal("retry is 5", "false"));
   });
 
-  it("only warns of a time limit that is not in an object", async () => {
+  it("refuses a time limit that is not in an object", async () => {
     const producer = (await start()).client.producer();
 
-    expect(await warningsOf(() => producer.flush(js(5000)))).toEqual([
-      expect.stringContaining("ignores 5000 as its options"),
-    ]);
-  });
-
-  it("ends after twenty mistakes of one call, and says so", () => {
-    const warnings = warningsFor(...Array.from({ length: 99 }, (_, at) => ({ [`o${at}`]: 1 })));
-    expect(warnings).toHaveLength(20);
-    expect(warnings.at(-1)).toContain("Further mistakes");
+    await expect(producer.flush(js(5000))).rejects.toThrow(refusal("are 5000", "timeoutMs"));
   });
 
   it("uses lists of names that the compiler keeps complete", () => {

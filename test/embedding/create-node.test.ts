@@ -1,7 +1,6 @@
 import { join } from "node:path";
-import { beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { freePorts } from "../../src/testing/chaos/free-ports.ts";
-import { usageChecks } from "../../src/client/client-warnings.ts";
 import {
   createNode,
   type LogRecord,
@@ -123,16 +122,15 @@ describe("A node inside a program", () => {
     );
   });
 
-  it("warns of each option that has no effect, and goes on", async () => {
-    using report = vi.spyOn(usageChecks, "report").mockReturnValue();
+  it("refuses each option that would have no effect, and goes on", async () => {
     await using node = await createNode({ settings: alone(), stateMachine: new Sum() });
-    expect(await node.append({ value: "1" }, { timeoutMs: "5s" as never })).toBe(1);
     const untyped: { leadership(options: object): Promise<unknown> } = node;
-    await untyped.leadership({ signal: new AbortController().signal });
-    expect(report.mock.calls.map((call) => /"(\w+)"/.exec(call[2]())?.[1])).toEqual([
-      "timeoutMs",
-      "signal",
-    ]);
+
+    await expect(node.append({ value: "5" }, { timeoutMs: "5s" as never })).rejects.toThrow(
+      'timeoutMs of node.append() is the string "5s"',
+    );
+    await expect(untyped.leadership({ signal: null })).rejects.toThrow('no option "signal"');
+    expect(await node.append({ value: "1" })).toBe(1);
   });
 
   it.each<[string, Partial<NodeOptions<number>>, string]>([

@@ -335,7 +335,7 @@ describe("a project with the package of a checkout that was not built", () => {
       );
       expect(error, printed).toBeNull();
       expect(printed).toMatch(/Tests:? +3 passed|pass 3/);
-      expect(printed).not.toMatch(/BalsaWarning: .* ignores|MaxListenersExceededWarning/);
+      expect(printed).not.toMatch(/MaxListenersExceededWarning/);
     });
 
     it("passes under Jest as CommonJS, with the setup file of the guide", async () => {

@@ -9,7 +9,7 @@ import type { OffsetsRequest } from "../../wire/messages/log-messages.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
 import { shownOption } from "../shown-values.ts";
 import type { TimeLimit } from "../producer/backlog.ts";
-import { refuseDryRun, refuseOtherLog } from "../log-option.ts";
+import { refuseOtherLog } from "../log-option.ts";
 import type { UsageChecks, Names } from "../usage-checks.ts";
 import type { ReadWindow } from "../reading/read-window.ts";
 import { isFinal, Retries, type RetryContext } from "./retries.ts";
@@ -28,7 +28,7 @@ export interface ClientDependencies {
   readonly network: CallNetwork;
   /** Starts the tracing span of an append, if the program uses tracing. */
   readonly startSpan?: (recordCount: number, log: string) => AppendSpan | undefined;
-  /** Warns about options and fields that are ignored. Undefined if only Balsa uses the client. */
+  /** Checks options, and gives warnings. Undefined if only Balsa uses the client. */
   readonly mistakes?: UsageChecks | undefined;
   /** The host and the id of the process, by which operators recognize its workers. */
   readonly processName?: string | undefined;
@@ -130,7 +130,6 @@ export async function callCluster<Name extends UnaryName>(
 ): Promise<ResponseOf<Name>> {
   const { endpoints, binding, clock, scheduler } = context;
   const isChange = kind === "change";
-  if (isChange) refuseDryRun(options);
   const isLocal =
     name === "Status" ||
     name === "GetSettings" ||

@@ -44,6 +44,12 @@ export interface RetryPolicy {
  * @throws LogError INVALID_ARGUMENT
  */
 export function retryPolicy(options: RetryOptions | false | undefined): RetryPolicy {
+  if (options && typeof options !== "object" && typeof options !== "boolean") {
+    throw new LogError("INVALID_ARGUMENT", `retry is ${shownOption(options)}`, {
+      hint: "write { maxElapsedMs }, or false for no retries",
+    });
+  }
+
   const { maxElapsedMs = 30_000, initialMs = 20, maxMs = 500 } = options || {};
   for (const [name, value] of Object.entries({ maxElapsedMs, initialMs, maxMs })) {
     if (!(value >= 0)) {

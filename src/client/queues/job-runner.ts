@@ -78,7 +78,7 @@ export class JobRunner<V> {
     return source.partition > 0 || topic.partitions > 1 ? source.partition : undefined;
   }
 
-  /** Passes a failure to `onFailure`, or else warns once for each distinct error. */
+  /** Passes a failure to `onFailure`, or else warns of each distinct error. */
   reportFailure({ id: { attempt, offset }, key }: HeldJob, error: unknown): void {
     const { onFailure, queue, source } = this.#settings;
     const { partition } = source;
@@ -86,7 +86,9 @@ export class JobRunner<V> {
       const line = thrownText(error);
       const where = this.#shownPartition === undefined ? "" : ` in partition ${partition}`;
       const job = `job ${offset}${where} of the queue ${queue} in attempt ${attempt}`;
-      return this.#warn(line, `failed at ${job}: ${line}. onFailure receives every failure.`);
+      // Errors that differ only in the job's offset are the same error.
+      const kind = line.replaceAll(new RegExp(String.raw`\b${offset}\b`, "g"), "");
+      return this.#warn(kind, `failed at ${job}: ${line}. onFailure receives every failure.`);
     }
     this.#callBack("onFailure", () => onFailure({ partition, offset, key, attempt, error }));
   }

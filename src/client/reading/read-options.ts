@@ -197,7 +197,7 @@ function checkTo(to: NonNullable<TailOptions["to"]>): void {
     throw invalid(`to is ${shownOption(to)}`, 'give an offset as a number, "end" or { timestamp }');
   }
 
-  const surplus = ["offset", "last"].find((name) => name in to);
+  const surplus = Object.keys(to).find((name) => name !== "timestamp");
   if (surplus !== undefined) {
     throw invalid(`to has both timestamp and ${surplus}`, "give { timestamp } alone, or a number");
   }

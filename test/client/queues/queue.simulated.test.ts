@@ -137,6 +137,21 @@ describe("A queue", () => {
       "log bills: work() has an onFailure that failed: no pager. Catch errors in onFailure.",
     ]);
   });
+
+  it("warns once about each error, however many jobs are taken from it before", async () => {
+    using emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    const { cluster, order, runs, start } = await startRig({ nodes: 1 });
+    await order(numbered(32));
+    const handler: Handler = (job) => (job.attempt === 1 ? never() : Promise.reject("no paper"));
+
+    start(handler, { concurrency: 64, jobTimeoutMs: 1000, onFailure: undefined });
+    await cluster.until(() => runs.length > 40, { timeoutMs: 120_000 });
+
+    expect(emit.mock.calls.map(([text]) => text)).toEqual([
+      expect.stringContaining("was taken from this worker"),
+      expect.stringContaining("no paper"),
+    ]);
+  });
 });
 
 describe("The results of a job", () => {

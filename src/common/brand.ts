@@ -2,8 +2,8 @@ import { assert } from "./assert.ts";
 
 declare const brand: unique symbol;
 
-/** A number that the compiler does not accept in place of another kind of number. */
-type Brand<T, Name extends string> = T & { readonly [brand]: Name };
+/** A number or a string that the compiler does not accept in place of another kind. */
+export type Brand<T, Name extends string> = T & { readonly [brand]: Name };
 
 /** Raft's term: 0 before the first election. */
 export type Term = Brand<number, "Term">;

@@ -1,6 +1,6 @@
 import { LogError } from "./errors.ts";
 import { MAX_EARLY_LOG_NAME_LENGTH, MAX_LOG_NAME_LENGTH } from "./limits.ts";
-import { namesOnePartition, partitionOf, storedName } from "./partition-name.ts";
+import { namesOnePartition, type PartitionName, partitionOf, storedName, type TopicName } from "./partition-name.ts";
 import { type Random, randomHex } from "./platform.ts";
 
 /**
@@ -13,7 +13,7 @@ export type LogId = string;
 /** Identifies a log, which may be the default log. */
 export interface LogRef {
   readonly id: LogId;
-  readonly name: string;
+  readonly name: PartitionName;
   /**
    * Set for a log that began with the encrypted files of another one. Its cipher keys are derived
    * from this id, and not from its own.
@@ -32,7 +32,7 @@ export function cipherOf({ cipherId }: Pick<LogRef, "cipherId">): { readonly cip
 export const DEFAULT_LOG_NAME = "default";
 
 /** The log that every cluster has. A call that names no log goes to it. */
-export const DEFAULT_LOG: LogRef = { id: "", name: DEFAULT_LOG_NAME };
+export const DEFAULT_LOG: LogRef = { id: "", name: DEFAULT_LOG_NAME as PartitionName };
 
 const RANDOM_BYTES = 8;
 const LOG_ID = /^[1-9]\d{0,14}-[0-9a-f]{16}$/;
@@ -121,7 +121,7 @@ export function checkLogName(name: unknown): string {
  * Returns the name if it is that of a whole topic.
  * @throws LogError INVALID_ARGUMENT if it is invalid, or names a single partition
  */
-export function checkTopicName(name: unknown): string {
+export function checkTopicName(name: unknown): TopicName {
   const { partition, topic } = partitionOf(checkLogName(name));
   if (!namesOnePartition(String(name))) return topic;
   const message = `partition ${partition} of the log ${topic} cannot be created or deleted alone`;

@@ -1,20 +1,32 @@
+import type { Brand } from "./brand.ts";
 import { invalid, type LogError } from "./errors.ts";
 
+/** The name of a topic, such as `orders`. It means all partitions. */
+export type TopicName = Brand<string, "TopicName">;
+
 /**
- * Identifies one partition of a topic. For example, the log `orders@2` is partition 2 of the topic
- * `orders`, and the log `orders` is partition 0.
+ * A name that means one partition: `orders@0` or `orders@2`, and `orders` if that topic has no other
+ * partition. So an extension changes the name of partition 0, and only its id stays the same.
  */
+export type PartitionName = Brand<string, "PartitionName">;
+
+/** Identifies one partition of a topic. For example, `orders@2` is partition 2 of `orders`. */
 export interface PartitionRef {
-  readonly topic: string;
+  readonly topic: TopicName;
   readonly partition: number;
 }
 
 /** Separates the topic from the partition number. It cannot occur in the name of a topic. */
 const SEPARATOR = "@";
 
-/** Returns the name of a partition's log: `orders` for partition 0, and `orders@2` for 2. */
-export function partitionName(topic: string, partition: number): string {
-  return partition === 0 ? topic : `${topic}${SEPARATOR}${partition}`;
+/** @param partitions how many the topic has. Without it, the name has a number in any case. */
+export function partitionName(
+  topic: TopicName,
+  partition: number,
+  partitions?: number,
+): PartitionName {
+  const isOnly = partition === 0 && partitions === 1;
+  return (isOnly ? topic : `${topic}${SEPARATOR}${partition}`) as PartitionName;
 }
 
 /**
@@ -27,8 +39,8 @@ const PARTITION_0_SUFFIX = `${SEPARATOR}0`;
  * Returns a name that means only this partition, and never its whole topic: `orders@0` for
  * `orders`.
  */
-export function exactName(logName: string): string {
-  return logName.includes(SEPARATOR) ? logName : `${logName}${PARTITION_0_SUFFIX}`;
+export function exactName(logName: string): PartitionName {
+  return (namesOnePartition(logName) ? logName : `${logName}${PARTITION_0_SUFFIX}`) as PartitionName;
 }
 
 /** Returns the name under which the cluster stores a log: `orders` for `orders@0`. */
@@ -47,8 +59,8 @@ export function namesOnePartition(given: string): boolean {
 /** Splits a valid log name into its topic and its partition number. */
 export function partitionOf(logName: string): PartitionRef {
   const at = logName.indexOf(SEPARATOR);
-  if (at < 0) return { topic: logName, partition: 0 };
-  return { topic: logName.slice(0, at), partition: Number(logName.slice(at + 1)) };
+  if (at < 0) return { topic: logName as TopicName, partition: 0 };
+  return { topic: logName.slice(0, at) as TopicName, partition: Number(logName.slice(at + 1)) };
 }
 
 /** Returns the logs with names that readers accept: `orders@0` if there is an `orders@1`. */
@@ -69,7 +81,7 @@ export function withStoredNames<Log extends { readonly name: string }>(
 /** Returns the logs of a topic, in the order of their partitions. */
 export function partitionsOf<Log extends { readonly name: string }>(
   logs: readonly Log[],
-  topic: string,
+  topic: TopicName,
 ): Log[] {
   const prefix = `${topic}${SEPARATOR}`;
   return logs
@@ -90,7 +102,7 @@ export function withSiblings(
 
 /** Returns the error for a call that names a topic, although it concerns one partition. */
 export function needsPartition(
-  topic: string,
+  topic: TopicName,
   partitions: number,
   why = "an offset belongs to one",
 ): LogError {

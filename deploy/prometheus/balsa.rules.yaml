@@ -327,7 +327,7 @@ groups:
             of the log {{ or $labels.topic $labels.log "default" }} had committed them
           fix: >-
             Raise the retention; `balsa group seek NAME --to start
-            --log={{ or $labels.topic $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}{{ if $labels.topic }}
+            --log={{ or $labels.topic $labels.log "default" }}{{ if $labels.topic }}
             --kafka{{ end }}` accepts the loss
 
       - alert: BalsaGroupWithoutMember
@@ -374,7 +374,7 @@ groups:
           fix: &queueFix >-
             `balsa check` says what to do, and
             `balsa queue describe NAME
-            --log={{ or $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}` shows the jobs
+            --log={{ or $labels.log "default" }}` shows the jobs
 
       - alert: BalsaQueueParkedJobs
         expr: >-
@@ -388,7 +388,7 @@ groups:
             has {{ $value }} parked job(s)
           fix: >-
             `balsa queue describe NAME
-            --log={{ or $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}` shows their errors,
+            --log={{ or $labels.log "default" }}` shows their errors,
             and the commands that run them again or give them up
 
       - alert: BalsaQueueBlocked
@@ -441,7 +441,7 @@ groups:
             is still paused
           fix: >-
             `balsa queue resume NAME
-            --log={{ or $labels.log "default" | reReplaceAll "^[^@]+$" "$0@0" }}` lets its jobs start again
+            --log={{ or $labels.log "default" | reReplaceAll "@.*" "" }}` lets its jobs start again
 
       - alert: BalsaQueueWithoutWorker
         expr: >-

@@ -1,6 +1,7 @@
 import type { LogId } from "../common/log-id.ts";
 import type { Membership } from "../common/membership.ts";
 import { logSuffix } from "../common/log-hints.ts";
+import type { PartitionName } from "../common/partition-name.ts";
 import { type Control, encodeControl } from "../statemachine/control.ts";
 import { generationsOf, stopsOfGroups } from "../statemachine/positions.ts";
 import { renewalsOfHolds } from "../statemachine/holds.ts";
@@ -24,7 +25,7 @@ export function membersEntry(membership: Membership): StampInput {
 /** The records that a log of the new cluster has. */
 export interface LogExtent {
   readonly id: LogId;
-  readonly name: string;
+  readonly name: PartitionName;
   readonly firstOffset: number;
   readonly nextOffset: number;
 }

@@ -3,7 +3,7 @@
 import { hasDeleted } from "../statemachine/catalogue.ts";
 import { type Queue, trimmedCount } from "../statemachine/queues.ts";
 import type { LogExtent, NewLog } from "./offline-entries.ts";
-import { logSuffix, nameInCommand, withExactLogs } from "../common/log-hints.ts";
+import { logSuffix, nameInCommand } from "../common/log-hints.ts";
 
 /**
  * Returns a warning with the next step for each queue that cannot continue, or whose dead letters
@@ -20,7 +20,7 @@ export function queueWarnings(
       const { name } = queue.definition;
       const which = typeof name === "string" ? `the queue ${JSON.stringify(name)}` : "a queue";
       const faults = [...sourceFaults(queue, log, all), ...letterFaults(queue, logs, all)];
-      return faults.map((fault) => withExactLogs(`${which} of the log ${log.name} ${fault}`, all));
+      return faults.map((fault) => `${which} of the log ${log.name} ${fault}`);
     }),
   );
 }

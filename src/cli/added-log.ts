@@ -1,7 +1,7 @@
 // This file has what `restore --as` and `log copy` share: the connection, and the output.
 import { LogHandle } from "../client/log.ts";
 import { logAsLastWord, logSuffix } from "../common/log-hints.ts";
-import { exactName, partitionOf } from "../common/partition-name.ts";
+import { partitionOf } from "../common/partition-name.ts";
 import { shellWord } from "../common/shell-word.ts";
 import { systemScheduler } from "../common/system-platform.ts";
 import { sizeText } from "../common/text/event-text.ts";
@@ -90,11 +90,10 @@ export async function printAdded(
     unchanged: `nothing was changed: this command has already ${done} ${what} as ${name}`,
   }[added.outcome];
 
-  const hasPartitions = added.partitions.length > 1;
   // One deletion covers all positions of a reader. A second would delete those that were moved.
   const firsts = new Set(groupByKey(added.readers, readerKeyOf).map(([first]) => first));
   const readers = added.readers.map((reader) => {
-    return { ...reader, commands: commandsFor(reader, hasPartitions, firsts.has(reader)) };
+    return { ...reader, commands: commandsFor(reader, firsts.has(reader)) };
   });
   const lines = [
     head,
@@ -149,16 +148,11 @@ function readerKeyOf(reader: ListedReader): string {
 }
 
 /** Returns the commands that make a reader read its `source`, or that delete a kept one. */
-function commandsFor(
-  reader: ListedReader,
-  hasPartitions: boolean,
-  isFirst: boolean,
-): readonly string[] {
-  const { byKey, kind, offset, state, storedIn } = reader;
+function commandsFor(reader: ListedReader, isFirst: boolean): readonly string[] {
+  const { byKey, kind, offset, source, state, storedIn } = reader;
   // Even in quotes, a line break would begin a line that looks like a command.
   const isPlain = reader.name !== "" && printable(reader.name) === reader.name;
   const name = isPlain ? shellWord(reader.name) : "NAME";
-  const source = hasPartitions && state === "behind" ? exactName(reader.source) : reader.source;
   const withName = (command: string, flags: string, word = name): string =>
     word.startsWith("-")
       ? `balsa ${command}${flags} ${logAsLastWord(word)}`
@@ -168,7 +162,7 @@ function commandsFor(
     return [withName("group seek", ` --kafka --create${logSuffix(source)} --to ${offset}`)];
   }
 
-  const log = logSuffix(hasPartitions && state !== "behind" ? exactName(storedIn) : storedIn);
+  const log = logSuffix(storedIn);
   const place = source === storedIn ? log : log + logSuffix(source).replace("--log", "--source");
   const order = byKey ? " --order key" : "";
   const [deletion, creation] =

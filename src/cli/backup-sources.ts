@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { partitionHandle } from "../client/topics/partition-handle.ts";
 import type { Client, Log } from "../client/index.ts";
 import { LogError } from "../common/errors.ts";
 import { withLogFlag } from "../common/log-hints.ts";
 import { cipherOf, isDefaultLog, type LogId, type LogRef } from "../common/log-id.ts";
-import { exactName, withSiblings } from "../common/partition-name.ts";
+import { coversLog, withSiblings } from "../common/partition-name.ts";
 import { type BackupSource, type BackupSources, isFaultOfLog } from "../storage/backup/copy-log.ts";
 import type { LogToCopy } from "../backups/create-backup.ts";
 import type { SegmentStatus } from "../storage/types.ts";
@@ -17,7 +18,6 @@ import { type ClusterArguments, leaderOf } from "./connection/cluster-client.ts"
 import { askEveryLog } from "./connection/cluster-logs.ts";
 import { resolveEndpoints } from "./connection/endpoints.ts";
 import { invalidValue } from "./failure.ts";
-import { topicOf } from "../common/topics.ts";
 
 const POLL_MS = 100;
 
@@ -68,7 +68,7 @@ export async function logsToCopy(
   const all: LogToCopy[] = [];
   for (const listed of logs) {
     const logRef = { id: listed.id, name: listed.name, ...cipherOf(listed) };
-    const handle = handleOf(client, logRef);
+    const handle = partitionHandle(client, logRef.name, logRef.id);
     // A local call resolves the name without the default log. The copy reports any failure.
     if (isStopped) await handle.admin.status().catch(() => undefined);
 
@@ -80,15 +80,11 @@ export async function logsToCopy(
   return { logs: all, clusterTime };
 }
 
-function handleOf(client: Client, { id, name }: LogRef): Log {
-  return isDefaultLog({ id }) ? client : client.log(exactName(name), { id });
-}
-
 /** Ends the active segment of a log, and returns the nodes that have sealed it. */
 export async function rolledSources(
   access: BackupAccess,
   logRef: LogRef,
-  handle: Log = handleOf(access.client, logRef),
+  handle: Log = partitionHandle(access.client, logRef.name, logRef.id),
 ): Promise<BackupSources> {
   const { firstIndex } = await handle.admin.roll({ withoutRecords: true });
   return findSources(access, logRef, firstIndex);
@@ -117,8 +113,8 @@ export async function referencesOf(log: Log, logs: readonly LogRef[]): Promise<r
       log.admin.names(),
       log.admin.queues(),
     ]);
-    const read = new Set([...groups, ...kafkaGroups, ...queues].map(({ source }) => source));
-    const isRead = ({ name }: LogRef) => read.has(exactName(name)) || read.has(topicOf(name));
+    const read = [...new Set([...groups, ...kafkaGroups, ...queues].map(({ source }) => source))];
+    const isRead = ({ name }: LogRef) => read.some((source) => source && coversLog(source, name));
     const sources = logs.filter(isRead).map(({ id }) => id);
     // A partition may get its first letter during the backup.
     const letterLogs = queues.flatMap(({ deadLetterLogIds }) => deadLetterLogIds);

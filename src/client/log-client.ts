@@ -3,8 +3,10 @@ import { reasonOf } from "../common/error-reasons.ts";
 import { LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME, isLogId } from "../common/log-id.ts";
 import { allowManyListeners } from "../common/many-listeners.ts";
+import { isSamePartition } from "../common/partition-name.ts";
 import { randomInteger } from "../common/platform.ts";
 import { Scope, sleep, within } from "../common/scope.ts";
+import { topicOf } from "../common/topics.ts";
 import { OTHER_ENDPOINTS_MS } from "../wire/answers/superseded.ts";
 import { ClusterBinding } from "./connection/binding.ts";
 import {
@@ -133,7 +135,8 @@ function firstContext(
   const { scheduler, endpoints } = shared;
 
   const forLog = (name: string, id?: string): ClientContext => {
-    if (checkLog(name, id) === DEFAULT_LOG_NAME) return first;
+    checkLog(name, id);
+    if (isSamePartition(name, DEFAULT_LOG_NAME)) return first;
     const binding = new LogBinding(cluster, scheduler, name, id);
     return { ...shared, endpoints: endpoints.forLog(), binding, forLog, seenEnd: 0 };
   };
@@ -143,14 +146,10 @@ function firstContext(
   return first;
 }
 
-/**
- * Checks the name and id of a log. Returns the name without the suffix `@0`, which selects
- * partition 0.
- * @throws LogError INVALID_ARGUMENT
- */
-function checkLog(given: string, id: string | undefined): string {
-  const name = checkLogName(given);
-  if (id === undefined || id === null || (isLogId(id) && name !== DEFAULT_LOG_NAME)) return name;
+/** @throws LogError INVALID_ARGUMENT */
+function checkLog(name: string, id: string | undefined): void {
+  const isNamed = topicOf(checkLogName(name)) !== DEFAULT_LOG_NAME;
+  if (id === undefined || id === null || (isLogId(id) && isNamed)) return;
   throw new LogError("INVALID_ARGUMENT", `the id of "${name}" cannot be ${JSON.stringify(id)}`, {
     hint: "give the `id` of an earlier handle, or leave it out",
   });

@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
-import { storedName } from "../common/partition-name.ts";
+import { storedName } from "../common/stored-name.ts";
 
 /**
  * Refuses options that name another log, or that are themselves a log. The hint names the right

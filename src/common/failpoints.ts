@@ -1,5 +1,5 @@
 import type { NodeId } from "./brand.ts";
-import { namesOnePartition, partitionOf, storedName } from "./partition-name.ts";
+import { coversLog } from "./partition-name.ts";
 
 /**
  * A *moment* is a named point in a node's code at which a test can inject a fault. This table says
@@ -93,14 +93,6 @@ export interface FailpointRule {
   /** The number of matching occurrences that pass before the failpoint fires. */
   readonly skip: number;
   readonly action: FailpointAction;
-}
-
-/**
- * Whether the name `wanted`, as a user gave it, selects `log`. A topic's name selects all its
- * partitions, and a name such as `orders@2` selects only one.
- */
-export function coversLog(wanted: string, log: string): boolean {
-  return namesOnePartition(wanted) ? storedName(wanted) === log : partitionOf(log).topic === wanted;
 }
 
 /** Counts how often the nodes reach the point in their code (the moment) that a failpoint names. */

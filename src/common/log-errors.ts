@@ -40,10 +40,9 @@ export function unconfirmedLog(name: string, cause: LogError): LogError {
 /** @param guess a similar name, which the caller has the right to know */
 export function unknownLog(name: string, guess?: string): LogError {
   const meant = guess === undefined ? "" : `did you mean ${guess}? `;
+  const { partition, topic } = partitionOf(name);
   const creation =
-    partitionOf(name).partition === 0
-      ? `, \`balsa log create ${logAsLastWord(name)}\` makes one`
-      : "";
+    partition === 0 ? `, \`balsa log create ${logAsLastWord(topic)}\` makes one` : "";
   return new LogError("LOG_NOT_FOUND", `there is no log ${name}`, {
     hint: `${meant}\`balsa log list\` shows the logs${creation}`,
   });

@@ -1,7 +1,7 @@
 import { reasonOf, withReason } from "./error-reasons.ts";
 import { copyError, type LogError, withoutHint } from "./errors.ts";
 import { DEFAULT_LOG_NAME } from "./log-id.ts";
-import { exactName, partitionName, partitionOf, storedName } from "./partition-name.ts";
+import { coversLog, isSamePartition, partitionOf } from "./partition-name.ts";
 
 /** Commands that mean the default log unless they have `--log`. */
 export const COMMANDS_OF_A_LOG: readonly string[] = [
@@ -47,35 +47,10 @@ export function logAsLastWord(log: string): string {
   return log.startsWith("-") ? `-- ${log}` : log;
 }
 
-/** These commands cover all partitions if `--log` is the bare name of a topic. */
-const OF_WHOLE_TOPIC =
-  /^`balsa (config|group (list|describe|delete)|queue list|snapshot trigger|segments roll)\b/;
-
-/**
- * Replaces `--log orders` by `--log orders@0` in the advised commands, if `orders` has several
- * partitions. The stored name of partition 0 means the whole topic, which most commands refuse.
- */
-export function withExactLogs(text: string, logs: readonly { readonly name: string }[]): string {
-  return withFirstPartition(text, (log) => logs.some(({ name }) => name === partitionName(log, 1)));
-}
-
-function withFirstPartition(text: string, isSplit: (topic: string) => boolean): string {
-  return text.replaceAll(COMMAND, (command) => {
-    if (OF_WHOLE_TOPIC.test(command)) return command;
-    return command.replace(/(?<= --log[ =])[\w.-]+(?=[ `])/, (log) =>
-      isSplit(log) ? exactName(log) : log,
-    );
-  });
-}
-
-/**
- * Adds `--log` to the commands that a text advises, which would otherwise act on another log.
- * @param log `orders@0` also replaces an `orders` from a layer that did not know the partitions
- */
+/** Adds `--log` to the commands that a text advises, which would otherwise act on another log. */
 export function withLogFlag(text: string, log: string | undefined): string {
   if (log === undefined) return text;
-  const exact = withFirstPartition(text, (topic) => exactName(topic) === log);
-  return exact.replaceAll(COMMAND, (whole, command: string) => {
+  return text.replaceAll(COMMAND, (whole, command: string) => {
     if (/ --(log|help)\b/.test(command)) return whole;
     // Settings belong to the whole topic, so `config set` must name the topic and not a partition.
     const target = command.startsWith("balsa config set") ? partitionOf(log).topic : log;
@@ -88,10 +63,12 @@ export function withLogFlag(text: string, log: string | undefined): string {
  * layers pass the message on.
  */
 export function messageAbout(log: string | undefined, message: string): string {
-  const name = log && storedName(log);
-  if (name === undefined || name === DEFAULT_LOG_NAME) return message;
-  const isNamed = message.match(/(?<!-)\blog [\w.@-]+/g)?.includes(`log ${name}`) === true;
-  return withLogFlag(isNamed ? message : `log ${name}: ${message}`, log);
+  if (log === undefined || isSamePartition(log, DEFAULT_LOG_NAME)) return message;
+
+  // A message about a topic may name one of its partitions, and the other way round.
+  const names = message.match(/(?<=(?<!-)\blog )[\w.@-]+/g) ?? [];
+  const isNamed = names.some((name) => coversLog(log, name) || isSamePartition(log, name));
+  return withLogFlag(isNamed ? message : `log ${log}: ${message}`, log);
 }
 
 /** Returns a copy of the error that names its log in the message and in every advised command. */

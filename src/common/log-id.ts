@@ -1,6 +1,11 @@
 import { LogError } from "./errors.ts";
 import { MAX_EARLY_LOG_NAME_LENGTH, MAX_LOG_NAME_LENGTH } from "./limits.ts";
-import { namesOnePartition, type PartitionName, partitionOf, storedName, type TopicName } from "./partition-name.ts";
+import {
+  namesOnePartition,
+  type PartitionName,
+  partitionOf,
+  type TopicName,
+} from "./partition-name.ts";
 import { type Random, randomHex } from "./platform.ts";
 
 /**
@@ -36,7 +41,7 @@ export const DEFAULT_LOG: LogRef = { id: "", name: DEFAULT_LOG_NAME as Partition
 
 const RANDOM_BYTES = 8;
 const LOG_ID = /^[1-9]\d{0,14}-[0-9a-f]{16}$/;
-const LOG_NAME = /^[\w.-]+(@[1-9]\d{0,2})?$/;
+const LOG_NAME = /^[\w.-]+(@(0|[1-9]\d{0,2}))?$/;
 const EARLY_LOG_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
 
 /** @param token the random part, if the caller has drawn it */
@@ -72,9 +77,7 @@ export function sequenceOf(id: LogId): number {
   return Number.parseInt(id, 10);
 }
 
-/**
- * Whether this is a valid name of a topic, such as `orders`, or of a partition, such as `orders@2`.
- */
+/** Whether this is a valid name of a topic, such as `orders`, or of a partition: `orders@0`. */
 export function isLogName(value: unknown): value is string {
   if (typeof value !== "string" || !LOG_NAME.test(value)) return false;
   const { topic } = partitionOf(value);
@@ -82,8 +85,8 @@ export function isLogName(value: unknown): value is string {
 }
 
 /** Whether a user can create a log with this name. The rules are those of Kafka's topic names. */
-export function isTopicName(value: unknown): value is string {
-  return isLogName(value) && partitionOf(value).partition === 0;
+export function isTopicName(value: unknown): value is TopicName {
+  return isLogName(value) && !namesOnePartition(value);
 }
 
 /**
@@ -95,13 +98,11 @@ export function isEarlyLogName(name: string): boolean {
 }
 
 /**
- * Checks a log name that a user has given, and returns the name under which the log is stored. For
- * example, `orders@0` becomes `orders`.
+ * Returns the name if it is that of a topic or of a partition.
  * @throws LogError INVALID_ARGUMENT
  */
 export function checkLogName(name: unknown): string {
-  const stored = typeof name === "string" ? storedName(name) : name;
-  if (isLogName(stored)) return stored;
+  if (isLogName(name)) return name;
   if (typeof name !== "string") {
     throw new LogError(
       "INVALID_ARGUMENT",
@@ -122,10 +123,16 @@ export function checkLogName(name: unknown): string {
  * @throws LogError INVALID_ARGUMENT if it is invalid, or names a single partition
  */
 export function checkTopicName(name: unknown): TopicName {
-  const { partition, topic } = partitionOf(checkLogName(name));
-  if (!namesOnePartition(String(name))) return topic;
+  const given = checkLogName(name);
+  if (namesOnePartition(given)) throw notAlone(given);
+  return partitionOf(given).topic;
+}
+
+/** Returns the error for the name of a partition in a call that needs a whole topic. */
+export function notAlone(name: string): LogError {
+  const { partition, topic } = partitionOf(name);
   const message = `partition ${partition} of the log ${topic} cannot be created or deleted alone`;
-  throw new LogError("INVALID_ARGUMENT", message, {
+  return new LogError("INVALID_ARGUMENT", message, {
     hint: `the name ${topic} stands for all its partitions`,
   });
 }

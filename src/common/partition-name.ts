@@ -1,14 +1,17 @@
-import type { Brand } from "./brand.ts";
+import type { Brand, Unbranded } from "./brand.ts";
 import { invalid, type LogError } from "./errors.ts";
 
 /** The name of a topic, such as `orders`. It means all partitions. */
 export type TopicName = Brand<string, "TopicName">;
 
 /**
- * A name that means one partition: `orders@0` or `orders@2`, and `orders` if that topic has no other
- * partition. So an extension changes the name of partition 0, and only its id stays the same.
+ * A name that means one partition: `orders@0` or `orders@2`, and `orders` if that topic has no
+ * other partition. So an extension changes the name of partition 0.
  */
 export type PartitionName = Brand<string, "PartitionName">;
+
+/** A topic's name that nobody has checked. It may be any string but a {@link PartitionName}. */
+export type GivenTopic = Unbranded<string> | TopicName;
 
 /** Identifies one partition of a topic. For example, `orders@2` is partition 2 of `orders`. */
 export interface PartitionRef {
@@ -21,7 +24,7 @@ const SEPARATOR = "@";
 
 /** @param partitions how many the topic has. Without it, the name has a number in any case. */
 export function partitionName(
-  topic: TopicName,
+  topic: GivenTopic,
   partition: number,
   partitions?: number,
 ): PartitionName {
@@ -30,25 +33,11 @@ export function partitionName(
 }
 
 /**
- * The suffix that selects only partition 0, as in `orders@0`. Without it, `orders` may mean the
- * whole topic.
+ * Returns the name with its number in any case, such as `orders@0` for `orders`. Unlike the bare
+ * name of a topic's only partition, it still means that partition after an extension.
  */
-const PARTITION_0_SUFFIX = `${SEPARATOR}0`;
-
-/**
- * Returns a name that means only this partition, and never its whole topic: `orders@0` for
- * `orders`.
- */
-export function exactName(logName: string): PartitionName {
-  return (namesOnePartition(logName) ? logName : `${logName}${PARTITION_0_SUFFIX}`) as PartitionName;
-}
-
-/** Returns the name under which the cluster stores a log: `orders` for `orders@0`. */
-export function storedName(given: string): string {
-  const isFirstAlone = given.indexOf(SEPARATOR) + PARTITION_0_SUFFIX.length === given.length;
-  return isFirstAlone && given.endsWith(PARTITION_0_SUFFIX)
-    ? given.slice(0, -PARTITION_0_SUFFIX.length)
-    : given;
+export function exactName(name: string): PartitionName {
+  return (namesOnePartition(name) ? name : `${name}${SEPARATOR}0`) as PartitionName;
 }
 
 /** Whether a name that a user has given means one partition, as `orders@0` and `orders@2` do. */
@@ -63,25 +52,20 @@ export function partitionOf(logName: string): PartitionRef {
   return { topic: logName.slice(0, at) as TopicName, partition: Number(logName.slice(at + 1)) };
 }
 
-/** Returns the logs with names that readers accept: `orders@0` if there is an `orders@1`. */
-export function withExactNames<Log extends { readonly name: string }>(logs: readonly Log[]): Log[] {
-  const names = new Set(logs.map(({ name }) => name));
-  return logs.map((log) =>
-    names.has(partitionName(log.name, 1)) ? { ...log, name: exactName(log.name) } : log,
-  );
+/** Compares the names of partitions, which may be from before and after an extension. */
+export function isSamePartition(one: string, other: string): boolean {
+  return one === other || exactName(one) === exactName(other);
 }
 
-/** Undoes {@link withExactNames}. */
-export function withStoredNames<Log extends { readonly name: string }>(
-  logs: readonly Log[],
-): Log[] {
-  return logs.map((log) => ({ ...log, name: storedName(log.name) }));
+/** Whether a name that a user has given selects this partition. A topic's name selects all. */
+export function coversLog(given: string, log: string): boolean {
+  return namesOnePartition(given) ? isSamePartition(given, log) : partitionOf(log).topic === given;
 }
 
 /** Returns the logs of a topic, in the order of their partitions. */
 export function partitionsOf<Log extends { readonly name: string }>(
   logs: readonly Log[],
-  topic: TopicName,
+  topic: GivenTopic,
 ): Log[] {
   const prefix = `${topic}${SEPARATOR}`;
   return logs
@@ -102,13 +86,13 @@ export function withSiblings(
 
 /** Returns the error for a call that names a topic, although it concerns one partition. */
 export function needsPartition(
-  topic: TopicName,
+  topic: GivenTopic,
   partitions: number,
   why = "an offset belongs to one",
 ): LogError {
-  const last = partitionName(topic, partitions - 1);
+  const [first, last] = [partitionName(topic, 0), partitionName(topic, partitions - 1)];
   return invalid(
     `the log ${topic} has ${partitions} partitions, and ${why}`,
-    `call each by its own name: ${exactName(topic)} ${partitions === 2 ? "and" : "to"} ${last}`,
+    `call each by its own name: ${first} ${partitions === 2 ? "and" : "to"} ${last}`,
   );
 }

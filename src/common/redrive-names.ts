@@ -1,6 +1,7 @@
 // This file names the producers in which a log of jobs remembers facts about its dead letters.
 import { createHash } from "node:crypto";
 import type { LogId } from "./log-id.ts";
+import { storedName } from "./stored-name.ts";
 
 /**
  * This producer's sequence is the offset of the first letter that was not sent back yet. The name
@@ -16,7 +17,7 @@ export function redriveName(letters: LogId, queue: string, partition = 0): strin
  * log `formerName` were written for jobs that the new log has too.
  */
 export function formerLettersName(letters: LogId, formerName: string): string {
-  return `redrive-copied-${hashOfParts([letters, formerName])}`;
+  return `redrive-copied-${hashOfParts([letters, storedName(formerName)])}`;
 }
 
 export function hashOfParts(parts: readonly (string | Uint8Array)[]): string {

@@ -2,7 +2,7 @@
 import { SINCE_VERSION } from "./cluster-version.ts";
 import { MAX_EARLY_LOGS } from "./limits.ts";
 import { isEarlyLogName, type NamedLog, sequenceOf } from "./log-id.ts";
-import { partitionOf, partitionsOf, type TopicName } from "./partition-name.ts";
+import { type GivenTopic, partitionOf, partitionsOf, type TopicName } from "./partition-name.ts";
 
 export type NonEmptyArray<T> = readonly [T, ...T[]];
 
@@ -35,10 +35,10 @@ export function versionForLogs(names: readonly string[]): number {
   return isEarly ? SINCE_VERSION.logs : SINCE_VERSION.partitions;
 }
 
-/** Lists the names of logs for people, as in `bills, orders, orders@1 to orders@24`. */
+/** Lists the names of logs for people, as in `bills, orders@0 to orders@24`. */
 export function namesText(names: readonly string[]): string {
   const short = groupByKey(names, topicOf).map((all) =>
-    all.length > 3 ? `${all[0]}, ${all[1]} to ${all.at(-1)}` : all.join(", "),
+    all.length > 3 ? `${all[0]} to ${all.at(-1)}` : all.join(", "),
   );
   return short.join(", ");
 }
@@ -66,7 +66,7 @@ export function topicsOverTime<Log extends NamedLog>(
 }
 
 /** Says what an extension does to the keys of a topic. */
-export function movedKeysText(topic: TopicName): string {
+export function movedKeysText(topic: GivenTopic): string {
   return (
     `most keys of ${topic} would get another partition, but their records stay where they are; ` +
     "so a key's new records can overtake its old ones, and compaction can keep an old value"

@@ -2,7 +2,7 @@ import { LogError } from "../common/errors.ts";
 import { MAX_LOG_NAME_LENGTH } from "../common/limits.ts";
 import { unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isTopicName } from "../common/log-id.ts";
-import { partitionName } from "../common/partition-name.ts";
+import { isSamePartition, partitionName } from "../common/partition-name.ts";
 import { grants, type RightKind } from "../common/rights.ts";
 import type { LogApi } from "../node/node-api.ts";
 import type { ServiceContext } from "../service/context.ts";
@@ -41,10 +41,10 @@ export async function logOfPartition(
     call.session.signal.throwIfAborted();
     // `idOfLog` would search for a similar name, which is slow, and no Kafka client sees hints.
     const logs = await namedLogs(node, "linearizable").catch((thrown: unknown) => {
-      throw unconfirmedLog(name, LogError.from(thrown));
+      throw unconfirmedLog(topic, LogError.from(thrown));
     });
-    const found = [DEFAULT_LOG, ...logs].find((log) => log.name === name);
-    if (found === undefined) throw unknownLog(name);
+    const found = [DEFAULT_LOG, ...logs].find((log) => isSamePartition(log.name, name));
+    if (found === undefined) throw unknownLog(index === 0 ? topic : name);
     return node.logById(found.id);
   };
 

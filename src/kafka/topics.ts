@@ -3,9 +3,10 @@ import { brokerIdOf } from "../common/broker-id.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_LOGS } from "../common/limits.ts";
 import { unknownLog } from "../common/log-errors.ts";
-import { DEFAULT_LOG, isTopicName, type LogId, type LogRef } from "../common/log-id.ts";
-import { partitionsOf } from "../common/partition-name.ts";
+import { DEFAULT_LOG, type LogId, type LogRef } from "../common/log-id.ts";
+import { partitionOf, partitionsOf } from "../common/partition-name.ts";
 import { grants } from "../common/rights.ts";
+import { topicOf } from "../common/topics.ts";
 import type { LogSettings } from "../node/settings-api.ts";
 import { createNamedLog, deleteLog, extendLog } from "../service/logs.ts";
 import { requestOf } from "../service/settings.ts";
@@ -332,7 +333,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
     topic.name !== null && topic.id === NO_TOPIC_ID
       ? remove(topic.name)
       : scope.wait(logWithTopicId(context, topic, call)).then(
-          ({ id, name }) => remove(name, id),
+          ({ id, name }) => remove(topicOf(name), id),
           (thrown: unknown) => outcomeOf(context, thrown, "NOT_CONTROLLER"),
         );
 
@@ -356,6 +357,7 @@ async function logWithTopicId(
     throw new KafkaError("INVALID_REQUEST", "give either the name of a topic or its id");
   }
   const log = (await node.catalogue.list("linearizable")).find((one) => topicIdOf(one.id) === id);
-  if (log !== undefined && isTopicName(log.name) && grants(rights, "any", log.name)) return log;
+  const isTopic = log !== undefined && partitionOf(log.name).partition === 0;
+  if (isTopic && grants(rights, "any", log.name)) return log;
   throw new KafkaError("UNKNOWN_TOPIC_ID", "no topic has this id");
 }

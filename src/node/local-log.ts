@@ -11,6 +11,7 @@ import { type NodeId, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { messageAbout } from "../common/log-hints.ts";
 import type { LogId, LogRef } from "../common/log-id.ts";
+import type { PartitionName } from "../common/partition-name.ts";
 import { type Problem, problemsOf } from "../common/problems.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { NodeBudgets } from "../features/budgets.ts";
@@ -193,8 +194,8 @@ export class LocalLog implements LogApi {
     return replica;
   }
 
-  /** The name is read each time, because the catalogue may correct the stored one. */
-  get name(): string {
+  /** The name is read each time, because an extension of the topic or a rescue changes it. */
+  get name(): PartitionName {
     return this.#logRef.name;
   }
 
@@ -331,7 +332,7 @@ export class LocalLog implements LogApi {
     };
 
     return {
-      logName: this.name,
+      logName: () => this.name,
       received: (from, message) => {
         this.context.metrics.peers.received(from, message);
         if (message.message.type === "TimeoutNow") {

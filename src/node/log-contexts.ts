@@ -81,7 +81,6 @@ export function logContext(deps: NodeDependencies, parts: LogParts): LocalLogCon
   };
 
   const tracer = new Tracer(nodeId, clock, trace, traceDetails, logRef, recordedEvents);
-  tracer.namedLogs = () => parts.neighbour(DEFAULT_LOG.id)?.state.catalogue.logs ?? [];
 
   return {
     ...deps,

@@ -2,6 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import type { LogId, LogRef, NamedLog } from "../common/log-id.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
 import type { Pace } from "../common/pace.ts";
+import type { PartitionName } from "../common/partition-name.ts";
 import type { Problem } from "../common/problems.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
@@ -111,9 +112,9 @@ export interface NodeApi {
    */
   waitForLeader(id: LogId, signal: AbortSignal): Promise<void>;
   /** Returns the log with this name, or undefined if this node has not tried to open it yet. */
-  named(name: string): LogApi | undefined;
+  named(name: PartitionName): LogApi | undefined;
   /** Whether this node knows of a named log with this name, even if it has not opened it yet. */
-  knowsLog(name: string): boolean;
+  knowsLog(name: PartitionName): boolean;
   /** Whether the peers' answers tell of a named log that this node does not know yet. */
   readonly lacksLogs: boolean;
   /** Returns the logs of this node, the default log first. Some may be closed as corrupt. */

@@ -4,6 +4,7 @@ import { MAX_TAIL_CACHE_BYTES } from "../common/limits.ts";
 import { DEFAULT_LOG, type LogId } from "../common/log-id.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
 import { Pace } from "../common/pace.ts";
+import { isSamePartition, type PartitionName } from "../common/partition-name.ts";
 import type { Problem } from "../common/problems.ts";
 import { RECOVERING } from "../common/text/event-text.ts";
 import { NodeBudgets } from "../features/budgets.ts";
@@ -256,11 +257,11 @@ export class LogNode implements NodeApi {
     return this.#named.waitForLeader(id, signal);
   }
 
-  named(name: string): LogApi | undefined {
-    return name === this.#default.name ? this.#default : this.#named.named(name);
+  named(name: PartitionName): LogApi | undefined {
+    return isSamePartition(name, this.#default.name) ? this.#default : this.#named.named(name);
   }
 
-  knowsLog(name: string): boolean {
+  knowsLog(name: PartitionName): boolean {
     return this.#named.knows(name);
   }
 

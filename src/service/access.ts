@@ -13,6 +13,7 @@ import {
   needText,
   type Right,
 } from "../common/rights.ts";
+import { topicOf } from "../common/topics.ts";
 import type { NodeApi } from "../node/node-api.ts";
 import type { GuardedCall, PortGuard } from "../wire/grpc/grpc-port.ts";
 import type { Connection } from "../wire/ports/connections.ts";
@@ -143,7 +144,7 @@ export class AccessControl implements PortGuard {
     if (named !== undefined && rights.length > 0) return this.#refusalForLog(call, rights, named);
 
     const need = REQUIRED_RIGHTS.get(call.path) ?? "any";
-    if (log !== DEFAULT_LOG_NAME && rights.length > 0) {
+    if (topicOf(log) !== DEFAULT_LOG_NAME && rights.length > 0) {
       return grants(rights, need, log) ? undefined : denied(need, log);
     }
     return suffice(rights, need, nameOf(call)) ? undefined : lacking(needText(need), fault);

@@ -2,12 +2,14 @@ import type { LogIndex, Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import { MAX_CLEANUP_WAIT_MS } from "../common/limits.ts";
+import { errorAbout } from "../common/log-hints.ts";
+import { partitionOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import { settingText } from "../common/text/quantity.ts";
 import { ALL_RIGHTS, grants } from "../common/rights.ts";
 import type { ImmutableFile } from "../replica/replica-api.ts";
 import type { LogApi } from "../node/node-api.ts";
-import type { ServerCall } from "../wire/call-network.ts";
+import { isOwnError, type ServerCall } from "../wire/call-network.ts";
 import type { SegmentSelection } from "../features/maintenance/maintenance-api.ts";
 import type { RetentionLimits } from "../replica/truncation/retention.ts";
 import type { SegmentsRequest } from "../wire/messages/admin-messages.ts";
@@ -44,7 +46,11 @@ export async function changeSettings(
     context,
     requestedChanges(request),
     request.refuseDeletion,
-  );
+  ).catch((thrown: unknown) => {
+    // Partition 0 answers for its whole topic.
+    const { partition, topic } = partitionOf(context.log.name);
+    throw partition === 0 && isOwnError(thrown) ? errorAbout(topic, thrown) : thrown;
+  });
   return { settings: toWireSettings(changed) };
 }
 

@@ -3,6 +3,8 @@ import { FIRST_NAMED_ID } from "../common/frame.ts";
 import { deletedSource } from "../common/log-errors.ts";
 import { isDefaultLog } from "../common/log-id.ts";
 import { ALL_RIGHTS, grants, type RightKind } from "../common/rights.ts";
+import { storedName } from "../common/stored-name.ts";
+import { topicOf } from "../common/topics.ts";
 import type { NodeApi, LogApi } from "../node/node-api.ts";
 import type { PositionStatus } from "../features/groups/positions-api.ts";
 import type { SourceId } from "../statemachine/positions.ts";
@@ -57,10 +59,12 @@ export function retentionWarning(
   // A node that does not know all consumers yet warns too, because the group may never join again.
   const by = maintenance.unprocessed()?.by;
   if (by !== "only observers" && by !== "unknown") return undefined;
+
+  const topic = topicOf(log.name);
   return (
-    `has only the right inspect to the log ${log.name}, which has retention.keep.unprocessed. ` +
+    `has only the right inspect to the log ${topic}, which has retention.keep.unprocessed. ` +
     "Such a log deletes nothing until a consumer has the right read. " +
-    `Give this program the right read:${log.name}, and restart it.`
+    `Give this program the right read:${topic}, and restart it.`
   );
 }
 
@@ -177,7 +181,7 @@ async function factsOf(
   const asked = log.recoveredReplica?.reader.offsets("linearizable");
   const confirmed = await asked?.catch(log.unexpected);
   const { highWatermark, logStartOffset } = confirmed ?? log.status();
-  const facts = { name: log.name, highWatermark, logStartOffset };
+  const facts = { name: storedName(log.name), highWatermark, logStartOffset };
   return confirmed === undefined ? { ...facts, unconfirmed: true } : facts;
 }
 

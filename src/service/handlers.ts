@@ -1,7 +1,5 @@
 import { LogError } from "../common/errors.ts";
 import { errorAbout } from "../common/log-hints.ts";
-import { exactName } from "../common/partition-name.ts";
-import { partitionsBeside } from "./partitions-beside.ts";
 import type { Clock, Scheduler } from "../common/platform.ts";
 import type { ResolvedSetting } from "../node/config/config.ts";
 import type { NodeMetrics } from "../replica/observers/metrics/metrics.ts";
@@ -235,7 +233,7 @@ function failure(context: ServiceContext, thrown: unknown): unknown {
   const { log } = context;
   log.unexpected(thrown);
   if (!isOwnError(thrown)) return thrown;
-  return errorAbout(partitionsBeside(context) ? exactName(log.name) : log.name, thrown);
+  return errorAbout(log.name, thrown);
 }
 
 /** Starts the handler of a stream. Any error that ends the stream goes through {@link failure}. */

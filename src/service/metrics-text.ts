@@ -1,3 +1,4 @@
+import { storedName } from "../common/stored-name.ts";
 import {
   type Lazy,
   type LazyFamily,
@@ -17,14 +18,16 @@ const STEPS_PER_LOG = 400;
 /**
  * Measures the lags and returns the text of a node's metrics in pieces. It takes many turns of the
  * event loop if the node has many groups or logs.
+ * @param prefixes selects metrics for a program. It matches them with the list of logs, so they
+ *   have the names of that list.
  */
-export async function scrape(node: NodeApi, prefixes?: readonly string[]): Promise<Buffer[]> {
+export async function scrape(node: NodeApi, prefixes: readonly string[] = []): Promise<Buffer[]> {
   const pace = node.reportPace;
   await measureForMetrics(node);
 
   const merged = new MergedMetrics();
-  for (const ofLog of node.metricsByLog(prefixes)) {
-    merged.add(ofLog);
+  for (const { families, log } of node.metricsByLog(prefixes)) {
+    merged.add({ families, log: log && prefixes.length > 0 ? storedName(log) : log });
     if (pace.isDue(STEPS_PER_LOG)) await pace.nextTurn();
   }
 

@@ -4,6 +4,7 @@ import { DEFAULT_LEASE_MS, MAX_LEASE_MS, MIN_LEASE_MS } from "../common/limits.t
 import { unknownGroup } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isDefaultLog } from "../common/log-id.ts";
 import { partitionsOfName, progressOf } from "../common/producer-routing.ts";
+import { topicOf } from "../common/topics.ts";
 import type { LogApi } from "../node/node-api.ts";
 import type {
   PositionOpened,
@@ -72,7 +73,7 @@ export async function storeProgress(
 
   // Later producers believe this number.
   const partitions = partitionsOfName(progress);
-  if (partitions > 1 && (await countPartitions(node, log.name)) < partitions) {
+  if (partitions > 1 && (await countPartitions(node, topicOf(log.name))) < partitions) {
     throw new LogError("UNAVAILABLE", `${log.nodeId} does not know ${partitions} partitions yet`);
   }
   return { isFenced: !(await log.replica().positions.storeProgress(name, holder, progress)) };

@@ -2,8 +2,9 @@
 import { LogError } from "../common/errors.ts";
 import { noOwnSettings } from "../common/log-errors.ts";
 import { isDefaultLog, type LogId } from "../common/log-id.ts";
-import { partitionOf, partitionsOf } from "../common/partition-name.ts";
+import { partitionOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
+import { logsOfTopic } from "../common/topics.ts";
 import type { LogApi, NodeApi } from "../node/node-api.ts";
 import { areSameSettings, type LogSettings } from "../node/settings-api.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../wire/messages/admin-messages.ts";
@@ -63,7 +64,7 @@ export async function changeTopicSettings(
 
   const caughtUp = new Set<LogId>();
   for (;;) {
-    const further = partitionsOf(await node.catalogue.list("local"), log.name).slice(1);
+    const further = logsOfTopic(await node.catalogue.list("local"), log.name).slice(1);
     // A stale replica may show the wanted settings only because it has missed an earlier change.
     const asked = further.flatMap(({ id }) => (caughtUp.has(id) ? [] : (node.find(id) ?? [])));
     if (asked.length > 0) for (const { id } of await confirmed(asked)) caughtUp.add(id);
@@ -113,7 +114,7 @@ function checkPartitions(node: NodeApi, log: LogApi, changes: Partial<LogSetting
 
 function furtherPartitions(node: NodeApi, log: LogApi): readonly LogApi[] {
   const open = node.logs().filter(({ deleted }) => !deleted.aborted);
-  return partitionsOf(open, log.name).filter(({ name }) => name !== log.name);
+  return logsOfTopic(open, log.name).filter(({ name }) => partitionOf(name).partition > 0);
 }
 
 export function toWireSettings(settings: Partial<LogSettings>): WireLogSettings {

@@ -3,13 +3,18 @@ import {
   type CatalogueIds,
   cipherOf,
   isLogId,
-  isLogName,
   type LogId,
   type NamedLog,
   sequenceOf,
 } from "../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../common/json-fields.ts";
-import { partitionsOf } from "../common/partition-name.ts";
+import {
+  isStoredLogName,
+  type StoredName,
+  storedName,
+  withPartitionNames,
+} from "../common/stored-name.ts";
+import { byCreation, logsOfTopic } from "../common/topics.ts";
 import { type LogSettings, settingsFields, settingsOf } from "./settings.ts";
 
 /**
@@ -146,7 +151,7 @@ export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl):
 
   const first = findLog(logs, control.id);
   if (first === undefined) return catalogue;
-  const deleted = control.control === "deleteTopic" ? partitionsOf(logs, first.name) : [first];
+  const deleted = control.control === "deleteTopic" ? logsOfTopic(logs, first.name) : [first];
   const ids = new Set(deleted.map(({ id }) => id));
 
   const { erase, nameHash } = control;
@@ -169,7 +174,7 @@ function withLogs(catalogue: Catalogue, logs: readonly LogDescriptor[]): Catalog
   return {
     ...catalogue,
     created: Math.max(catalogue.created, ...added.map(({ id }) => sequenceOf(id))),
-    logs: [...others, ...added].sort((a, b) => sequenceOf(a.id) - sequenceOf(b.id)),
+    logs: withPartitionNames([...others, ...added]).sort(byCreation),
   };
 }
 
@@ -191,7 +196,7 @@ export function descriptorFields(log: LogDescriptor): JsonFields {
     clusterVersion: log.clusterVersion,
     firstChain: log.firstChain,
     id: log.id,
-    name: log.name,
+    name: storedName(log.name),
     ...(origin && { origin: { key: origin.key, lastIndex: origin.lastIndex } }),
     preferred: log.preferred,
     settings: settingsFields(log.settings),
@@ -231,7 +236,7 @@ export function catalogueControlOf({
     return descriptors && { control, logs: descriptors };
   }
 
-  const descriptor = control === "createLog" ? descriptorOf(log) : undefined;
+  const [descriptor] = (control === "createLog" && descriptorsOf([log])) || [];
   return descriptor && { control: "createLog", log: descriptor };
 }
 
@@ -253,13 +258,15 @@ function isDeletions(value: unknown): value is Deletions {
 function descriptorsOf(value: unknown): readonly LogDescriptor[] | undefined {
   if (!Array.isArray(value)) return undefined;
   const read = value.map(descriptorOf);
-  return read.every((log) => log !== undefined) ? read : undefined;
+  return read.every((log) => log !== undefined) ? withPartitionNames(read) : undefined;
 }
 
-function descriptorOf(value: unknown): LogDescriptor | undefined {
+type StoredDescriptor = Omit<LogDescriptor, "name"> & { readonly name: StoredName };
+
+function descriptorOf(value: unknown): StoredDescriptor | undefined {
   if (!isPlainObject(value)) return undefined;
   const { cipherId, clusterVersion, firstChain, id, name, origin, preferred, voters } = value;
-  if (!isLogId(id) || !isLogName(name)) return undefined;
+  if (!isLogId(id) || !isStoredLogName(name)) return undefined;
   if (!isCount(clusterVersion) || !isCount(firstChain)) return undefined;
   if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
   if (!Array.isArray(voters) || voters.length === 0 || !voters.every(isVoter)) return undefined;

@@ -3,6 +3,7 @@ import type { DiskMark, DiskProgress } from "../common/disk-mark.ts";
 import type { FatalError } from "../common/errors.ts";
 import type { EntryType, ProducerStamp } from "../common/frame.ts";
 import type { NamedLog } from "../common/log-id.ts";
+import type { StoredName } from "../common/stored-name.ts";
 import type { EntryId } from "../raft/index.ts";
 
 /** Identifies a segment. Its file name is built from these integers only. */
@@ -43,7 +44,8 @@ export interface DiskIdentity {
 }
 
 /** The named log that a directory holds, and that log's initial configuration. */
-export interface NamedIdentity extends NamedLog {
+export interface NamedIdentity extends Omit<NamedLog, "name"> {
+  readonly name: StoredName;
   /** The preferred leaders, until an entry in the log names others. */
   readonly preferred: readonly NodeId[];
   /** The log's initial settings. */

@@ -1,11 +1,11 @@
 // This file has the rule of `cluster.caughtUp()` for every kind of test cluster. It asks the nodes
 // only through the client. A node has caught up with a log when it has answered a linearizable read
 // of it, because it must first apply all that was committed before the read.
+import { partitionHandle } from "../client/topics/partition-handle.ts";
 import type { Client } from "../client/log-client.ts";
 import { type Names, rejectUnknownOptions } from "../client/usage-checks.ts";
 import { LogError } from "../common/errors.ts";
-import { coversLog } from "../common/failpoints.ts";
-import { exactName, withStoredNames } from "../common/partition-name.ts";
+import { coversLog } from "../common/partition-name.ts";
 import type { StateCallOptions } from "../embedding/state-machine.ts";
 import { checkDuration, DEFAULT_TIMEOUT_MS, withLog } from "./arguments.ts";
 import { checkLogExists } from "./failpoints.ts";
@@ -147,7 +147,7 @@ async function confirmLogs(
   call: StateCallOptions,
 ): Promise<void> {
   // The list is a linearizable read of the default log, and of each log that answers quickly.
-  const all = withStoredNames(await client.logs.list(call));
+  const all = await client.logs.list(call);
   const names = all.map(({ name }) => name);
   if (log !== undefined) checkLogExists(log, names);
 
@@ -161,7 +161,7 @@ async function confirmLogs(
 
     if (unconfirmed !== true) continue;
     try {
-      await client.log(exactName(name)).offsets(call);
+      await partitionHandle(client, name).offsets(call);
     } catch (thrown) {
       const place = notOpen === true ? "has not opened" : `is at offset ${highWatermark} of`;
       const message = `it ${place} the log ${name}: ${LogError.from(thrown).message}`;

@@ -6,7 +6,6 @@ import { invalid, LogError } from "../common/errors.ts";
 import { checkLogName } from "../common/log-id.ts";
 import {
   type ArmedFailpoints,
-  coversLog,
   FAILPOINT_ACTIONS,
   type FailpointAction,
   FailpointCounter,
@@ -17,6 +16,7 @@ import {
   type MomentName,
   placeText,
 } from "../common/failpoints.ts";
+import { coversLog } from "../common/partition-name.ts";
 import { nearest } from "../common/text/nearest.ts";
 import type { Cancel } from "../common/platform.ts";
 import { checkDuration, DEFAULT_TIMEOUT_MS } from "./arguments.ts";

@@ -6,7 +6,6 @@ import { shownOption } from "../client/shown-values.ts";
 import { rejectUnknownOptions } from "../client/usage-checks.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../common/log-id.ts";
-import { storedName } from "../common/partition-name.ts";
 import { checkLogExists } from "./failpoints.ts";
 import { checkDuration, checkNode } from "./arguments.ts";
 
@@ -57,7 +56,7 @@ export function nodeNamed(cluster: NamedNodes, name: string, log = DEFAULT_LOG_N
     checkNode(name, cluster.nodes);
     return name;
   }
-  const leader = cluster.leaderOf(storedName(log));
+  const leader = cluster.leaderOf(log);
   if (leader !== undefined) return leader;
   checkLogExists(log, cluster.logs());
   const options = log === DEFAULT_LOG_NAME ? "" : `{ log: ${JSON.stringify(log)} }`;

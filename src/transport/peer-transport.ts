@@ -185,7 +185,7 @@ export interface PeerHandler extends LogPeerHandler {
 /** The log that a transport serves. It answers other nodes and receives their messages. */
 export interface LogPeerHandler {
   /** The name of the log in tracing spans. Undefined for the default log. */
-  readonly logName?: string | undefined;
+  readonly logName?: (() => string) | undefined;
   /**
    * True if this node has closed the named log because of corruption. Peers are told that the log
    * is not open here. Their Raft messages are still passed to `received`, but the callbacks about

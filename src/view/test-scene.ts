@@ -1,4 +1,5 @@
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
+import { isSamePartition } from "../common/partition-name.ts";
 import type { NodePicture, ProcessState, SceneHead, SceneRecord } from "../common/scene/scene.ts";
 import type { PictureChanges } from "../common/scene/scene-changes.ts";
 import { isOfTest, type RunEvent, type TestRecordingHead } from "../common/scene/test-recording.ts";
@@ -62,7 +63,7 @@ export function sceneOfTest(
   log: string,
 ): readonly (SceneHead | SceneRecord)[] {
   const own = events.flatMap((each): readonly RunEvent[] => {
-    if (isOfTest(each) || (each.log ?? DEFAULT_LOG_NAME) === log) return [each];
+    if (isOfTest(each) || isSamePartition(each.log ?? DEFAULT_LOG_NAME, log)) return [each];
     if (OF_PROCESS.has(each.event)) return [{ ...each, term: undefined }];
     // Keep the default log's `node.ready` as a sign that the process is up, because the node may
     // not have the displayed log yet.

@@ -157,10 +157,10 @@ it.each([
 
 it("warns of a group that has stood still for ten minutes, and names its partition", () => {
   const after = (seconds: number) => {
-    const labels = '{id="1",group="mail",topic="a"}';
+    const labels = '{id="1",group="mail",topic="a@0"}';
     const n1 = `balsa_group_lag${labels} 3\nbalsa_group_stalled_seconds${labels} ${seconds}`;
     const seen = cluster({ metrics: { n1 } });
-    const named = ["a", "a@1"].map((name) => ({ ...seen, name }));
+    const named = ["a@0", "a@1"].map((name) => ({ ...seen, name }));
     return diagnose({ ...seen, named }).found.filter(({ level }) => level !== "ok");
   };
   expect(after(599)).toEqual([]);

@@ -86,7 +86,7 @@ describe("a topic with partitions", () => {
         "UNKNOWN_TOPIC_OR_PARTITION",
       );
     }
-    expect(await logs()).toEqual([name, `${name}@1`, `${name}@2`]);
+    expect(await logs()).toEqual([`${name}@0`, `${name}@1`, `${name}@2`]);
   });
 
   it("only grows, and gives its settings to the new partitions", async () => {
@@ -125,7 +125,7 @@ describe("a topic with partitions", () => {
       expect(await follower.askToExtend(name, 2)).toMatchObject(refusal);
     }
     expect(await follower.extend("plain", 2)).toBe("NONE");
-    expect(await logs()).toEqual(["plain", "compacted", "indexed", "plain@1"]);
+    expect(await logs()).toEqual(["plain@0", "compacted", "indexed", "plain@1"]);
   });
 
   it("keeps its id when it grows, and has another one when it is created again", async () => {
@@ -175,7 +175,7 @@ describe("a topic with partitions", () => {
     );
     expect((await admin.create("a", { partitions: MAX_LOGS })).error).toBe("POLICY_VIOLATION");
     await admin.create("a", assigned(1, 0));
-    expect(await logs()).toEqual(["a", "a@1"]);
+    expect(await logs()).toEqual(["a@0", "a@1"]);
   });
 
   it("is not described by a node that may have missed new partitions", async () => {
@@ -201,7 +201,7 @@ describe("the first use of a topic", () => {
     expect(await follower.describe("a", true)).toMatchObject(led);
     // A request before version 4 cannot forbid the creation.
     expect(await admin.describe("b", false, 3)).toMatchObject(led);
-    expect(await logs()).toEqual(["a", "a@1", "b", "b@1"]);
+    expect(await logs()).toEqual(["a@0", "a@1", "b@0", "b@1"]);
     const { settings } = (await cluster.leader()).named("a@1")?.replica() ?? {};
     expect(settings?.current()?.compactionKeepLastRecord).toBe(true);
     cluster.kafka.topics.partitions = MAX_LOGS - 1;

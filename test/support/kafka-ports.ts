@@ -1,3 +1,4 @@
+import { isSamePartition } from "../../src/common/partition-name.ts";
 import { seededRandom } from "../../src/common/platform.ts";
 import type { Decompress, KafkaCaller as Identified } from "../../src/kafka/context.ts";
 import { KafkaService } from "../../src/kafka/service.ts";
@@ -67,7 +68,7 @@ export class KafkaPorts {
     const find = () =>
       this.#cluster.nodes
         .flatMap((node) => (node.nodeId === except ? [] : node.logs()))
-        .find((log) => log.name === topic && log.recoveredReplica?.proposals.open);
+        .find((log) => isSamePartition(log.name, topic) && log.recoveredReplica?.proposals.open);
     await this.#cluster.until(`${topic} has a leader`, () => find() !== undefined);
     return find()?.nodeId as string;
   }

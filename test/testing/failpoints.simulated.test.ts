@@ -132,7 +132,7 @@ describe("A failpoint", () => {
     for (const log of ["default", "orders@2", "orders@0"]) {
       await cluster.append({ value: "a" }, { log });
     }
-    expect([(await any.reached).log, (await first.reached).log]).toEqual(["orders@2", "orders"]);
+    expect([(await any.reached).log, (await first.reached).log]).toEqual(["orders@2", "orders@0"]);
   });
 
   it("ignores entries without records, and the snapshots of state machines", async () => {

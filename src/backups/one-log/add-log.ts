@@ -1,5 +1,6 @@
 // This file adds a log from a backup to a running cluster, as a whole or not at all
 // (docs/internals/logs.md#a-log-that-begins-with-files).
+import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { atMember, callMember } from "../../client/admin/member-calls.ts";
 import { askNode } from "../../client/connection/ask-node.ts";
 import { LogError } from "../../common/errors.ts";
@@ -101,7 +102,7 @@ export interface AddedLog {
 /** Returns the logs of the cluster, the default log first. */
 export async function runningLogs(cluster: TargetCluster): Promise<readonly LogExtent[]> {
   const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
-  const { logs } = await askAbout(cluster, DEFAULT_LOG, "ListLogs", request);
+  const { logs } = listedLogs(await askAbout(cluster, DEFAULT_LOG, "ListLogs", request));
   return logs.map(({ id, name, status, unconfirmed }) => ({
     id,
     name,
@@ -226,7 +227,8 @@ interface NewPartition extends PlannedLog {
 function renamed([first, ...others]: RestorePlan["logs"], name: string) {
   const rename = (log: PlannedLog, at: number): NewPartition => {
     const { cipherId = log.id, name: formerName } = log;
-    return { ...log, id: `new ${at}`, name: partitionName(name, at), formerName, cipherId };
+    const own = partitionName(name, at, others.length + 1);
+    return { ...log, id: `new ${at}`, name: own, formerName, cipherId };
   };
   const logs = [rename(first, 0), ...others.map((log, at) => rename(log, at + 1))] as const;
   return { logs, leftOut: [] } satisfies RestorePlan;

@@ -71,7 +71,8 @@ export async function copyOneLog(options: CopyOneOptions): Promise<AddedLog> {
   const notes: string[] = [];
   if (dryRun) {
     const expected = extents.map(({ firstOffset, nextOffset }, at) => {
-      return { name: partitionName(name, at), firstOffset, nextOffset, missing: [] };
+      const own = partitionName(name, at, partitions.length);
+      return { name: own, firstOffset, nextOffset, missing: [] };
     });
     const readers = await expectedReaders(options, notes);
     return { outcome: "planned", id, partitions: expected, readers, notes };
@@ -126,7 +127,7 @@ async function expectedReaders(
   const state = withoutReaders === true ? "dropped" : "kept";
   const readers: ListedReader[] = [];
   for (const [at, log] of partitions.entries()) {
-    const source = partitionName(name, at);
+    const source = partitionName(name, at, partitions.length);
     for (const { sourceId: _, ...reader } of await runningReaders(
       cluster,
       [log],

@@ -2,6 +2,7 @@
 // new log takes the records, and nothing that is only true of its original. A new part of the state
 // does not compile without a row here, and docs/reference/backups.md repeats the rows.
 import type { LogId } from "../../common/log-id.ts";
+import { isSamePartition } from "../../common/partition-name.ts";
 import { formerLettersName } from "../../common/redrive-names.ts";
 import { hashOf, nextOpening } from "../../features/groups/position-names.ts";
 import type { Control } from "../../statemachine/control.ts";
@@ -109,7 +110,7 @@ function inheritQueue(heir: Heir, queue: Queue): readonly Control[] {
  * with the former name only to the original. So the new log notes where they end.
  */
 function claimLetters({ formerName, name, state }: Heir, queue: Queue): readonly Control[] {
-  if (name === formerName || queue.definition.source !== undefined) return [];
+  if (isSamePartition(name, formerName) || queue.definition.source !== undefined) return [];
 
   return queue.deadLetterLogs.flatMap(({ end, log }) => {
     const mark = formerLettersName(log, formerName);

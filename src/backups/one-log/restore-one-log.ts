@@ -1,5 +1,7 @@
 import { FatalError, LogError } from "../../common/errors.ts";
 import { checkTopicName, DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { isSamePartition } from "../../common/partition-name.ts";
+import { topicOf } from "../../common/topics.ts";
 import { findLog } from "../../statemachine/catalogue.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
 import { logOf } from "../../storage/backup/backup-folder.ts";
@@ -80,8 +82,8 @@ function unlessTaken(thrown: unknown): void {
 function namesakeNotes({ backups }: RestoreRequest, [{ id, name }]: RestorePlan["logs"]): string[] {
   return namedLogsOf(backups).flatMap((other) => {
     const last = backups.findLast((backup) => logOf(backup, other.id));
-    if (other.name !== name || other.id === id || last === undefined) return [];
-    return `another log has had the name ${name}: --backup ${last.id} restores that one`;
+    if (!isSamePartition(other.name, name) || other.id === id || last === undefined) return [];
+    return `another log has had the name ${topicOf(name)}: --backup ${last.id} restores that one`;
   });
 }
 

@@ -31,9 +31,10 @@ export function completeTopics(
 
     const byNumber = new Map(logs.map((log) => [partitionOf(log.name).partition, log]));
     let id = first.id;
-    for (let partition = Math.max(...byNumber.keys()); partition >= 0; partition--) {
+    const count = Math.max(...byNumber.keys()) + 1;
+    for (let partition = count - 1; partition >= 0; partition--) {
       const log = byNumber.get(partition);
-      const name = partitionName(topic, partition);
+      const name = partitionName(topic, partition, count);
       id = log?.id ?? takeIdBefore(id, taken, created);
       if (log !== undefined && isKept(log)) {
         kept.push({ ...log, name, formerName: isNewest ? undefined : log.name });

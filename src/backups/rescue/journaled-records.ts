@@ -46,7 +46,7 @@ export async function findJournaledRecords(
 
     const identities = (copies.get(id) ?? []).map((copy) => copy.place.identity.log);
     const log = [...state.catalogue.logs, ...identities].find((one) => one?.id === id);
-    return [{ name, path: keptPath(place, first.header.index, log ?? { id, name }), frames }];
+    return [{ name, path: keptPath(place, first.header.index, log ?? { id }), frames }];
   });
 }
 

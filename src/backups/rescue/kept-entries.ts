@@ -34,7 +34,11 @@ export async function keepStrandedFrames(
 }
 
 /** Returns the folder in `place` for the entries from `index` on, of its own log or of `log`. */
-export function keptPath({ identity, path }: LogPlace, index: number, log?: LogRef): string {
+export function keptPath(
+  { identity, path }: LogPlace,
+  index: number,
+  log?: Omit<LogRef, "name">,
+): string {
   return join(path, keptCutName(index, identity.cluster.clusterId, log));
 }
 

@@ -2,6 +2,8 @@ import { crc32 } from "node:zlib";
 import { FIRST_CLUSTER_VERSION, SINCE_VERSION } from "../../common/cluster-version.ts";
 import { FatalError } from "../../common/errors.ts";
 import { cipherOf, type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { withPartitionNames } from "../../common/stored-name.ts";
+import { byCreation } from "../../common/topics.ts";
 import {
   type Catalogue,
   hasDeleted,
@@ -115,15 +117,16 @@ export async function planNamedLogs(
 ): Promise<Omit<NamedPlan, "emptied">> {
   const { catalogue } = main.state;
   const ids = new Set([...catalogue.logs.map(({ id }) => id), ...copies.keys()]);
+  const found = [...ids].map((id) => {
+    const trials = compareDisks(copies.get(id) ?? []);
+    const known = catalogue.logs.find((log) => log.id === id);
+    return { id, name: known?.name ?? trials[0]?.place.identity.log?.name ?? id, known, trials };
+  });
 
   const kept: KeptLog[] = [];
   const lost: LeftOutLog[] = [];
   const deleted: LeftOutLog[] = [];
-  for (const id of [...ids].sort((one, other) => sequenceOf(one) - sequenceOf(other))) {
-    const trials = compareDisks(copies.get(id) ?? []);
-    const known = catalogue.logs.find((log) => log.id === id);
-    const name = known?.name ?? trials[0]?.place.identity.log?.name ?? id;
-
+  for (const { id, known, name, trials } of withPartitionNames(found).sort(byCreation)) {
     // If two logs have the same sequence number, a catalogue can hold only one of them.
     const last = kept.at(-1)?.id;
     const isTaken = last !== undefined && sequenceOf(last) === sequenceOf(id);

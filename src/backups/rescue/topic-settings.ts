@@ -3,6 +3,7 @@
 import { withLogFlag } from "../../common/log-hints.ts";
 import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
 import type { DeletingSetting } from "../../common/log-settings.ts";
+import { partitionOf } from "../../common/partition-name.ts";
 import type { Control } from "../../statemachine/control.ts";
 import {
   areSameSettings,
@@ -74,7 +75,9 @@ function candidates(logName: string, kept: readonly Partition[]): readonly Parti
   const all = logsOfTopic(kept, logName);
   const current = all.find(
     ({ name, rescue: { choice } }) =>
-      name === topicOf(name) && choice.majority !== undefined && choice.log.cutAt === undefined,
+      partitionOf(name).partition === 0 &&
+      choice.majority !== undefined &&
+      choice.log.cutAt === undefined,
   );
   return current === undefined ? all : [current];
 }

@@ -10,6 +10,8 @@ import {
   type NamedLog,
   sequenceOf,
 } from "../../common/log-id.ts";
+import { isSamePartition, partitionOf } from "../../common/partition-name.ts";
+import { withPartitionNames } from "../../common/stored-name.ts";
 import {
   byCreation,
   logsOfTopic,
@@ -225,7 +227,7 @@ class Planner {
   async #namedLog(): Promise<Chosen> {
     const { backups, log: name, to } = this.#request;
     const named = topicsOverTime(namedLogsOf(backups)).flatMap((topic) => {
-      const log = topic.find((one) => one.name === name);
+      const log = topic.find((one) => name !== undefined && isSamePartition(one.name, name));
       return log === undefined ? [] : { ...log, ofTopic: topic.map(({ id }) => id) };
     });
 
@@ -239,7 +241,7 @@ class Planner {
       }
     }
 
-    if (named.length === 0 && name !== undefined && name !== DEFAULT_LOG.name) {
+    if (named.length === 0 && name !== undefined && !isSamePartition(name, DEFAULT_LOG.name)) {
       throw new FatalError(
         "config",
         `no backup of the last cluster has a log ${name}; next: choose one with --backup ID`,
@@ -298,7 +300,7 @@ class Planner {
     if (typeof found === "string") return found;
 
     const lost = lostChanges(found, whole, ofTopic).map(
-      (what) => `${what}: it must end before the deletion of the log ${name}`,
+      (what) => `${what}: it must end before the deletion of the log ${topicOf(name)}`,
     );
     const missing = [...new Set([...whole.missing, ...found.missing, ...lost])];
     const corruption = found.corruption ?? whole.corruption;
@@ -385,7 +387,8 @@ class Planner {
     );
     const hasMergedSettings = all.some((one) => !areSameSettings(one, settings));
     const shared = { settings, hasMergedSettings };
-    return topic.map((log) => ({ ...(planned.get(log.id) ?? this.#withoutCopy(log)), ...shared }));
+    const logs = topic.map((log) => planned.get(log.id) ?? this.#withoutCopy(log));
+    return withPartitionNames(logs).map((log) => ({ ...log, ...shared }));
   }
 
   /**
@@ -401,7 +404,7 @@ class Planner {
     const usable = timely.length > 0 ? timely : whole;
 
     // The others follow partition 0 with a delay, so it decides up to the end of its copy.
-    const first = usable.find(({ name }) => name === topicOf(name));
+    const first = usable.find(({ name }) => partitionOf(name).partition === 0);
     if (first !== undefined && this.#endsOnTime(first, chosen)) return [first];
     const endOf = (log?: PlannedLog): number => log?.contents.end.timestamp ?? 0;
     return usable.filter((log) => endOf(log) >= endOf(first)).sort((a, b) => endOf(b) - endOf(a));
@@ -459,7 +462,7 @@ class Planner {
 
     const kept: PlannedLog[] = [];
     for (const logs of topics.toReversed().sort((one, other) => rank(one) - rank(other))) {
-      const other = kept.find(({ name }) => name === logs[0]?.name);
+      const other = kept.find(({ name }) => logs[0] && isSamePartition(name, logs[0].name));
       const fits = kept.length + logs.length < limit;
       for (const log of logs) {
         if (other !== undefined) {

@@ -1,7 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import { logSuffix, messageAbout } from "../../common/log-hints.ts";
 import { checkLogName, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { storedName } from "../../common/partition-name.ts";
 import { topicOf } from "../../common/topics.ts";
 import type { Flags } from "../command.ts";
 import { EXIT, type FailureReport, invalidValue } from "../failure.ts";
@@ -21,15 +20,6 @@ export interface LogArguments {
 /**
  * Returns the log name from `--log`, or else from `BALSA_LOG`. It may name the default log.
  * @throws Failure if the name is not a valid log name
- */
-export function chosenLog(args: LogArguments): string | undefined {
-  const name = givenLog(args);
-  return name && storedName(name);
-}
-
-/**
- * Returns the log name as the user wrote it. Unlike {@link chosenLog}, it keeps the `@0` of
- * `orders@0`, which means partition 0 and not the whole topic.
  */
 export function givenLog({ log }: LogArguments): string | undefined {
   const name = log ?? (process.env["BALSA_LOG"] || undefined);
@@ -53,7 +43,7 @@ export function logNameIn(source: string, name: string): string {
  * default log.
  */
 export function topicOption(args: LogArguments): string {
-  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  const name = givenLog(args) ?? DEFAULT_LOG_NAME;
   return name === DEFAULT_LOG_NAME ? "" : logSuffix(topicOf(name));
 }
 

@@ -4,7 +4,7 @@ import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { MOMENT_NAMES, type MomentName } from "../../common/failpoints.ts";
 import { nearest } from "../../common/text/nearest.ts";
 import { InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
-import { chosenLog, givenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { localNodeNames } from "../connection/endpoints.ts";
 import {
   type ArgumentsOf,
@@ -356,7 +356,7 @@ async function control(
   }
   // `BALSA_LOG` is ignored here, because scripts that set it expect `leader` to mean the leader of
   // the default log. Only `--log` selects another log.
-  const name = wantsLeader && request.log !== undefined ? chosenLog(request) : undefined;
+  const name = wantsLeader && request.log !== undefined ? givenLog(request) : undefined;
   const log = name === DEFAULT_LOG_NAME ? undefined : name;
   const answer = await requireAnswer(procfile, { ...request, log }, requester);
   await printObject(format, answer, answer.lines.join("\n"));

@@ -1,7 +1,7 @@
 import type { Log, LogRecord } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, namesOnePartition, partitionName } from "../../common/partition-name.ts";
+import { namesOnePartition, partitionName } from "../../common/partition-name.ts";
 import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/text/event-text.ts";
 import type { LocateRequest, LocateResponse } from "../../wire/messages/log-messages.ts";
 import type { ReadUntil as Target } from "../../wire/read-from.ts";
@@ -89,7 +89,7 @@ async function inPartitionOf(
     for await (const record of openTail(LogHandle.contextOf(log), options)) return record;
     throw noRecordFrom(target.timestamp);
   });
-  return { args: { ...args, log: exactName(partitionName(name, partition)) }, partition };
+  return { args: { ...args, log: partitionName(name, partition) }, partition };
 }
 
 function noRecordFrom(timestamp: number): LogError {

@@ -3,7 +3,7 @@ import type { ConsumerGroup } from "../../client/index.ts";
 import { logFlags, withLog } from "../connection/cluster-logs.ts";
 import { badUsage, defineCommand } from "../command.ts";
 import { invalidValue } from "../failure.ts";
-import { chosenLog, givenLog, logNameIn } from "../arguments/log-flag.ts";
+import { givenLog, logNameIn } from "../arguments/log-flag.ts";
 import {
   askGroup,
   askGroups,
@@ -26,7 +26,7 @@ import { formatCount } from "../../common/text/event-text.ts";
 import { type Column, asTable, printJoined, printObject, printRows } from "../output/output.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, partitionOf } from "../../common/partition-name.ts";
+import { exactName, isSamePartition, partitionOf } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { lagAgeText, lagText, membersText, sourceText } from "../../wire/answers/group-position.ts";
@@ -119,7 +119,7 @@ function columnsFor(
     ...(rows.some(([{ kafka }]) => kafka) ? [KIND] : []),
     ...ACTIVITY,
     ...(rows.flat().some(({ stalledMs }) => stalledMs) ? [STALLED] : []),
-    ...(rows.some((row) => !row[0].kafka && exactName(joinedRow(row).log) !== exactName(given))
+    ...(rows.some((row) => !row[0].kafka && !isSamePartition(joinedRow(row).log, given))
       ? [LOG]
       : []),
   ];
@@ -156,13 +156,13 @@ export const list = defineCommand({
     for (const note of notes) say(`balsa: ${note}`);
     for (const positions of groupByKey(groups, topicKeyOf)) {
       const group = joinedRow(positions);
-      const about = advised(group, chosenLog(args), positions);
+      const about = advised(group, givenLog(args), positions);
       const name = printable(group.name ?? "a group");
       for (const one of positions.filter(({ lost }) => lost !== undefined)) {
-        say(`balsa: lost records ${lostText(advised(one, chosenLog(args), positions))}`);
+        say(`balsa: lost records ${lostText(advised(one, givenLog(args), positions))}`);
       }
       for (const one of positions.filter(isStuck)) {
-        const advice = stuckAdvice(advised(one, chosenLog(args), positions));
+        const advice = stuckAdvice(advised(one, givenLog(args), positions));
         say(`balsa: ${name} has stood still for ${stalledText(one)}: ${advice}`);
       }
       if (group.unattended === true) {
@@ -186,13 +186,13 @@ export const describe = defineCommand({
       named.filter(({ kafka }) => !kafka && !args.kafka),
       topicKeyOf,
     );
-    const positions = own ?? selectedPositions(named, chosenLog(args));
+    const positions = own ?? selectedPositions(named, givenLog(args));
     if (positions === undefined) {
       const what = `the log has no ${args.kafka ? "Kafka " : ""}group "${args.group}"`;
       throw invalidValue("group", what, "`balsa group list`");
     }
     const found = joinedRow(positions);
-    const text = descriptionOf(args.group, positions, chosenLog(args));
+    const text = descriptionOf(args.group, positions, givenLog(args));
     if (positions.length === 1) return printObject(args.writeOut, found, text);
     const table = asTable(positions, [
       found.source === undefined ? LOG : SOURCE,

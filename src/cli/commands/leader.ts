@@ -1,7 +1,7 @@
 import { elapsedText, formatCount } from "../../common/text/event-text.ts";
 import type { TraceEvent } from "../../common/trace.ts";
 import { throwIfLost } from "../../wire/answers/lost-log.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
 import {
   type LogCommandArguments,
@@ -148,7 +148,7 @@ async function historyOf(args: LogCommandArguments): Promise<readonly Leadership
   const endpoints = await resolveEndpoints(args.endpoints);
   await requireReachable(endpoints);
   const access = await logAccess(args);
-  const { originMs, events } = await askTraces(endpoints, args.timeout, access, chosenLog(args));
+  const { originMs, events } = await askTraces(endpoints, args.timeout, access, givenLog(args));
   return leadershipsOf(events).map(({ sinceMs, untilMs, ...rest }) => ({
     ...rest,
     sinceMs: Math.round(originMs + sinceMs),

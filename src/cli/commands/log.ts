@@ -2,7 +2,7 @@ import type { Client, LogInfo, LogSettings, TopicInfo } from "../../client/index
 import { LogError } from "../../common/errors.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { partitionOf, withExactNames } from "../../common/partition-name.ts";
+import { partitionOf } from "../../common/partition-name.ts";
 import { groupByKey, movedKeysText, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import {
@@ -215,7 +215,7 @@ export const list = defineCommand({
     const [only] = logs;
     const isOld = logs.length === 1 && only?.id === DEFAULT_LOG.id && only.status === null;
     const shown = isOld ? [{ ...only, ...(await statusOfOnlyLog(args)) }] : logs;
-    const rows = withExactNames(shown.map(logInfo));
+    const rows = shown.map(logInfo);
     await printJoined(args.writeOut, rows, (log) => topicOf(log.name), columnsFor);
     if (rows[0]?.unconfirmed === true) {
       say("balsa: no majority confirms this list: it may lack new logs, or have deleted ones");
@@ -254,7 +254,7 @@ export const describe = defineCommand({
         });
       }
       const { admin } = client.log(args.name, { id: found.id ?? undefined });
-      return { log: found, partitions: withExactNames(all), values: await admin.settings() };
+      return { log: found, partitions: all, values: await admin.settings() };
     });
 
     const settings = [...SETTING_NAMES].map(([key, one]) => [key, valueText(one, values[one])]);

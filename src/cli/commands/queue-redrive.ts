@@ -3,7 +3,7 @@ import { overwritingText } from "../../client/queues/queue-redrive.ts";
 import { joinNames } from "../../common/text/event-text.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
-import { partitionOf, storedName } from "../../common/partition-name.ts";
+import { isSamePartition, partitionOf } from "../../common/partition-name.ts";
 import { nameOfPosition } from "../../common/position-of-partition.ts";
 import { printable } from "../../common/text/printable.ts";
 import { givenLog } from "../arguments/log-flag.ts";
@@ -103,7 +103,7 @@ async function otherReaders(
     one.kind === "queue" &&
     (queue.partitions ?? [{ log: log.name, partition: 0 }]).some(
       (row) =>
-        storedName(row.log) === storedName(one.log.name) &&
+        isSamePartition(row.log, one.log.name) &&
         nameOfPosition(one.name ?? "", row.partition) === queue.name,
     );
 

@@ -15,7 +15,7 @@ import {
   MIN_LEASE_MS,
   WORKER_DEFAULTS,
 } from "../../common/limits.ts";
-import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import { isSamePartition, namesOnePartition } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { formatDuration, InvalidValue, parseDurationMs } from "../../common/text/quantity.ts";
 import { JsonRecords } from "../../wire/input/json-records.ts";
@@ -234,7 +234,7 @@ export const work = defineCommand({
 
     const timeout = args.timeout ?? parseDurationMs(logFlags.timeout.default);
     const left = await withLog({ ...args, timeout }, (log) => {
-      if (args.source !== undefined && exactName(args.source) === exactName(log.name)) {
+      if (args.source !== undefined && isSamePartition(args.source, log.name)) {
         throw invalidValue(
           "--source",
           "it is the queue's own log, where each result would be a new job",

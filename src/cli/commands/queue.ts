@@ -3,7 +3,7 @@ import { LogError } from "../../common/errors.ts";
 import { MAX_OPEN_JOBS } from "../../common/limits.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, namesOnePartition, partitionOf } from "../../common/partition-name.ts";
+import { namesOnePartition, partitionName, partitionOf } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { bytesJson } from "../../wire/records/record-lines.ts";
 import { givenLog } from "../arguments/log-flag.ts";
@@ -124,8 +124,8 @@ export const describe = defineCommand({
       const wanted = all ? found.jobs : await notableJobs(meant, found, JOBS_SHOWN + 1);
       const sourceOf = (job: OpenJob): Log => {
         const number = job.partition ?? partition;
-        const { topic } = partitionOf(source ?? "");
-        return client.log(number === undefined ? exactName(source ?? "") : `${topic}@${number}`);
+        const { partition: only, topic } = partitionOf(source ?? "");
+        return client.log(partitionName(topic, number ?? only));
       };
       const keys = await readKeys(sourceOf, source ? wanted : []);
       const jobs = found.jobs.map(({ key: sent, ...job }) => {

@@ -5,8 +5,8 @@ import {
   type NamedLog,
 } from "../../common/log-id.ts";
 import { systemRandom } from "../../common/system-platform.ts";
-import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
-import { storedName } from "../../common/partition-name.ts";
+import { logsOfTopic, namesText, topicOf, topicsOverTime } from "../../common/topics.ts";
+import { coversLog, isSamePartition, needsPartition } from "../../common/partition-name.ts";
 import { InvalidValue, parseName, parsePath } from "../../common/text/quantity.ts";
 import { firstOffsetOf, isCompacted } from "../../backups/restore/best-copy.ts";
 import { restoreBackup, type Restored } from "../../backups/restore/restore-backup.ts";
@@ -90,8 +90,7 @@ export const restore = defineCommand({
     ["restore /mnt/backup/shop --log orders --as orders", "a deleted log, while the others run"],
   ],
   async run(args) {
-    const { folder, as, dataDir, nodes, backup: id, to, keepAll, dryRun, writeOut } = args;
-    const log = args.log && storedName(args.log);
+    const { folder, as, dataDir, nodes, backup: id, to, keepAll, dryRun, log, writeOut } = args;
     if (as === undefined && dataDir === undefined) {
       throw badUsage(
         "give --data-dir for a new cluster, or --log and --as for one log of the running cluster",
@@ -193,14 +192,13 @@ async function restoreAs(
   backups: readonly Backup[],
   unreadOf: (plan: RestorePlan) => readonly string[],
 ): Promise<void> {
-  const { acceptLoss, as: name, dryRun, folder, keepAll, to, withoutReaders } = args;
-  if (args.log === undefined) {
+  const { acceptLoss, as: name, dryRun, folder, keepAll, log, to, withoutReaders } = args;
+  if (log === undefined) {
     throw badUsage("--as needs --log, the name in the backup", helpHint(["restore"]));
   }
-  const log = storedName(args.log);
   const isOffset = to !== undefined && "offset" in to;
   refuseDefaultLog(isOffset ? log : checkTopicName(log));
-  requireLog(backups, log);
+  requireLog(backups, log, to);
 
   const approve = (logs: RestorePlan["logs"]): void => {
     const plan = { logs, leftOut: [] };
@@ -271,12 +269,19 @@ function checkLog(
     const hint = "all logs are restored; with --as in place of --data-dir, only this one is";
     throw invalidValue("--log", "names the log that ends at --to", hint);
   }
-  requireLog(backups, log);
+  requireLog(backups, log, to);
 }
 
-function requireLog(backups: readonly Backup[], log: string): void {
-  if (namesIn(backups).includes(log)) return;
-  throw invalidValue("--log", `no backup has a log ${log}`, logsHint(backups));
+function requireLog(backups: readonly Backup[], log: string, to: RestorePoint | undefined): void {
+  if (!namesIn(backups).some((name) => coversLog(log, name))) {
+    throw invalidValue("--log", `no backup has a log ${log}`, logsHint(backups));
+  }
+  if (to === undefined || "timestamp" in to) return;
+
+  const newest = topicsOverTime(namedLogsOf(backups)).findLast(
+    ([{ name }]) => topicOf(name) === log,
+  );
+  if (newest !== undefined && newest.length > 1) throw needsPartition(log, newest.length);
 }
 
 function namesIn(backups: readonly Backup[]): readonly string[] {
@@ -328,7 +333,7 @@ function endsEarly({ endsAtPoint, isLater }: PlannedLog): boolean {
 }
 
 function warnOfOffset({ logs }: RestorePlan, offset: number, name = DEFAULT_LOG_NAME): void {
-  const log = logs.find((one) => one.name === name);
+  const log = logs.find((one) => isSamePartition(one.name, name));
   if (log?.endsAtPoint === true && log.contents.end.offset < offset) {
     say(`offset ${offset} of the log ${name} lies within a batch, which is left out as a whole`);
   }

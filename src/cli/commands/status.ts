@@ -22,7 +22,7 @@ import { Semaphore } from "../../common/semaphore.ts";
 import { namesText, topicOf } from "../../common/topics.ts";
 import { severalPartitions } from "../connection/each-partition.ts";
 import { jsonLine } from "../../common/text/json-line.ts";
-import { chosenLog, givenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { pluralize, transferText } from "../output/numbers.ts";
 import {
   asTable,
@@ -193,7 +193,7 @@ const PARTITION_COLUMNS: readonly Column<PartitionStatus>[] = [
  * than one.
  */
 async function otherLogs(args: LogCommandArguments, nodes: Nodes): Promise<string> {
-  if (chosenLog(args) !== undefined) return "";
+  if (givenLog(args) !== undefined) return "";
   const found = await askLogs(args, "local").catch(() => undefined);
   if (found === undefined) return "";
   const more = found.logs.length + found.hidden - 1;

@@ -14,7 +14,7 @@ import type { SimulationEvent } from "../../testing/sim/cluster/simulation.ts";
 import type { TraceResponse } from "../../wire/messages/log-messages.ts";
 import type { Access } from "../../wire/tls/identity.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { callNode } from "../connection/call-node.ts";
 import { addressOfNode } from "../connection/cluster-client.ts";
 import { logAccess, logFlags } from "../connection/cluster-logs.ts";
@@ -198,7 +198,7 @@ async function printLive(args: Arguments): Promise<void> {
   const endpoints = source === undefined ? all : [await addressOfNode("[source]", source, args)];
   const access = await logAccess(args);
 
-  const { originMs, events: merged } = await askTraces(endpoints, timeout, access, chosenLog(args));
+  const { originMs, events: merged } = await askTraces(endpoints, timeout, access, givenLog(args));
   const sinceMs = last === undefined ? 0 : Date.now() - last - originMs;
   const events = merged.filter(wantedBy(args, sinceMs));
 

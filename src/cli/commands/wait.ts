@@ -18,7 +18,7 @@ import {
 import { resolveEndpoints } from "../connection/endpoints.ts";
 import { defineCommand } from "../command.ts";
 import { EXIT, Failure } from "../failure.ts";
-import { chosenLog, givenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { askLogsOnNodes, type LogOnNodes } from "../connection/log-statuses.ts";
 import { printObject } from "../output/output.ts";
 import { sayWhileWaiting } from "../output/terminal.ts";
@@ -60,7 +60,7 @@ export const wait = defineCommand({
     const catchUp = new CatchUp();
     let missing: string | undefined;
     using _notice = sayWhileWaiting(() =>
-      withLogFlag(missing ?? "no node has answered", chosenLog(args)),
+      withLogFlag(missing ?? "no node has answered", givenLog(args)),
     );
 
     do {

@@ -1,22 +1,19 @@
 import type { Client, Log, LogInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type LogRef } from "../../common/log-id.ts";
-import { namesOnePartition, needsPartition, withStoredNames } from "../../common/partition-name.ts";
+import { namesOnePartition, needsPartition } from "../../common/partition-name.ts";
 import { logsOfTopic } from "../../common/topics.ts";
 import type { CatalogueConsistency } from "../../node/node-api.ts";
+import { type ListedLogs, listedLogs } from "../../wire/answers/listed-logs.ts";
 import type { RequestOf, ResponseOf } from "../../wire/call-network.ts";
 import type { Access } from "../../wire/tls/identity.ts";
-import type {
-  ListLogsResponse,
-  ResolveLogResponse,
-  WireConsistency,
-} from "../../wire/messages/log-messages.ts";
+import type { ResolveLogResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
 import { requireCurrent } from "./best-answer.ts";
 import { callNode } from "./call-node.ts";
 import { type ClusterArguments, clusterFlags, withClient } from "./cluster-client.ts";
 import type { Flags } from "../command.ts";
 import { resolveEndpoints } from "./endpoints.ts";
-import { chosenLog, givenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";
+import { givenLog, type LogArguments, logFlag } from "../arguments/log-flag.ts";
 import { outcomesUntil } from "./outcomes.ts";
 import { requireReachable } from "./reachability.ts";
 
@@ -34,10 +31,10 @@ export function withLog<T>(
   use: (log: Log, client: Client) => Promise<T>,
 ): Promise<T> {
   const { logIds } = args.connection;
-  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  const name = givenLog(args) ?? DEFAULT_LOG_NAME;
   let log: Log | undefined;
   const useLog = async (client: Client): Promise<T> => {
-    log = client.log(givenLog(args) ?? name, { id: logIds.get(name) });
+    log = client.log(name, { id: logIds.get(name) });
     const result = await use(log, client);
     if (log.id !== undefined) logIds.set(name, log.id);
     return result;
@@ -49,7 +46,7 @@ export function withLog<T>(
  * Lists all partitions of the topic to which a log belongs. The list is empty for the default log.
  */
 export async function partitionsIn({ logs }: Client, name: string): Promise<readonly LogInfo[]> {
-  return name === DEFAULT_LOG_NAME ? [] : logsOfTopic(withStoredNames(await logs.list()), name);
+  return name === DEFAULT_LOG_NAME ? [] : logsOfTopic(await logs.list(), name);
 }
 
 /**
@@ -57,7 +54,7 @@ export async function partitionsIn({ logs }: Client, name: string): Promise<read
  * @throws LogError LOG_NOT_FOUND
  */
 export async function logIdOf(args: LogCommandArguments): Promise<LogId> {
-  const name = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  const name = givenLog(args) ?? DEFAULT_LOG_NAME;
   if (name === DEFAULT_LOG_NAME) return DEFAULT_LOG.id;
   return args.connection.logIds.get(name) ?? (await lookUp(args, name)).id;
 }
@@ -72,7 +69,7 @@ export async function countPartitions(args: LogCommandArguments): Promise<number
 /** @throws LogError INVALID_ARGUMENT if the command line names a topic with several partitions */
 export async function requireOnePartition(args: LogCommandArguments, why?: string): Promise<void> {
   const partitions = await countPartitions(args);
-  if (partitions > 1) throw needsPartition(chosenLog(args) ?? "", partitions, why);
+  if (partitions > 1) throw needsPartition(givenLog(args) ?? "", partitions, why);
 }
 
 async function lookUp(args: LogCommandArguments, name: string): Promise<ResolveLogResponse> {
@@ -102,8 +99,8 @@ export async function logAccess(args: LogCommandArguments): Promise<Access> {
 export async function askLogs(
   args: ClusterArguments,
   consistency?: CatalogueConsistency,
-): Promise<ListLogsResponse> {
-  return (await askCatalogue(args, "ListLogs", { brief: false }, consistency)).answer;
+): Promise<ListedLogs> {
+  return listedLogs((await askCatalogue(args, "ListLogs", { brief: false }, consistency)).answer);
 }
 
 /**

@@ -1,10 +1,10 @@
 // This file asks all logs for their groups or queues. A reader may be stored in any log.
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Client, Log } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, storedName, withExactNames } from "../../common/partition-name.ts";
+import { coversLog } from "../../common/partition-name.ts";
 import { Semaphore } from "../../common/semaphore.ts";
-import { topicOf } from "../../common/topics.ts";
 import { givenLog } from "../arguments/log-flag.ts";
 import { EXIT } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
@@ -23,7 +23,7 @@ export interface Stored {
 
 /** Whether `given`, which names a partition or a whole topic, covers the log `name`. */
 export function covers(given: string, name: string | null | undefined): boolean {
-  return Boolean(name) && (exactName(name ?? "") === given || topicOf(name ?? "") === given);
+  return name ? coversLog(given, name) : false;
 }
 
 /**
@@ -43,15 +43,15 @@ export async function askEachLog<Reader extends { readonly source?: string | nul
   const isMeant = (log: string): boolean => given === undefined || covers(given, log);
 
   // The call for a missing log gives the proper error.
-  const listed = withExactNames((await askLogs(args)).logs).map(({ name }) => name);
-  const logs = listed.some(isMeant) ? listed : [given ?? DEFAULT_LOG_NAME];
+  const listed = (await askLogs(args)).logs.map(({ name }) => name);
+  const logs: readonly string[] = listed.some(isMeant) ? listed : [given ?? DEFAULT_LOG_NAME];
 
   const errors = new Map<string, LogError>();
   const turns = new Semaphore(LOGS_AT_ONCE);
   const readersIn = async (log: string): Promise<readonly (Reader & Stored)[]> => {
     const timeoutMs = isMeant(log) ? args.timeout : Math.min(args.timeout, OTHER_LOG_MS);
     try {
-      const readers = await ask(client.log(exactName(log)), { timeoutMs });
+      const readers = await ask(partitionHandle(client, log), { timeoutMs });
       return readers.map((reader) => ({ ...reader, log }));
     } catch (thrown) {
       errors.set(log, LogError.from(thrown));
@@ -69,7 +69,7 @@ export async function askEachLog<Reader extends { readonly source?: string | nul
   const readers = all
     .flat()
     .filter(({ log, source }) => isMeant(log) || covers(given ?? "", source));
-  return { readers, logs: logs.map(storedName) };
+  return { readers, logs };
 }
 
 /** A log may be deleted while the command runs, and the caller need not have a right to each. */

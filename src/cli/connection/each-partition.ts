@@ -1,7 +1,7 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, partitionName } from "../../common/partition-name.ts";
+import { partitionName } from "../../common/partition-name.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
-import { chosenLog } from "../arguments/log-flag.ts";
+import { givenLog } from "../arguments/log-flag.ts";
 import { reportOf } from "../failure.ts";
 import { type OutputFormat, PartitionOutput } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
@@ -10,9 +10,9 @@ import { countPartitions, type LogCommandArguments } from "./cluster-logs.ts";
 /** Returns the values of `--log` for each partition, if the command line means several. */
 export async function severalPartitions(args: LogCommandArguments): Promise<readonly string[]> {
   const length = await countPartitions(args);
-  const topic = chosenLog(args) ?? DEFAULT_LOG_NAME;
+  const topic = givenLog(args) ?? DEFAULT_LOG_NAME;
   if (length === 1) return [];
-  return Array.from({ length }, (_, partition) => exactName(partitionName(topic, partition)));
+  return Array.from({ length }, (_, partition) => partitionName(topic, partition));
 }
 
 /**

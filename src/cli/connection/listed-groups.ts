@@ -6,11 +6,10 @@ import type { CallOptions, Client, ConsumerGroup, Log } from "../../client/index
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import {
-  exactName,
+  isSamePartition,
   namesOnePartition,
   partitionOf,
   partitionsOf,
-  storedName,
 } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
@@ -103,8 +102,8 @@ function missingPositions(
     if (!kafka || name === undefined || !source) return [];
 
     const missing = partitionsOf(logs, topicOf(source))
-      .filter((log) => positions.every((one) => one.source !== storedName(log.name)))
-      .map((log) => exactName(log.name));
+      .filter((log) => positions.every((one) => !isSamePartition(log.name, one.source ?? "")))
+      .map((log) => log.name);
     if (missing.length === 0) return [];
 
     const names =
@@ -125,7 +124,7 @@ export function topicKeyOf(group: ListedGroup): unknown {
  * be used without the default log, and without a right to it.
  */
 async function kafkaReaders(log: string, client: Client): Promise<readonly ListedGroup[]> {
-  if (storedName(log) === DEFAULT_LOG_NAME) return kafkaPositions(client);
+  if (topicOf(log) === DEFAULT_LOG_NAME) return kafkaPositions(client);
   try {
     const all = await kafkaPositions(client, { timeoutMs: TIMEOUT_MS });
     return all.filter((group) => covers(log, group.source));
@@ -183,7 +182,7 @@ export async function onlyTopic(client: Client, group: string): Promise<string> 
 
 /** @throws Failure if a command about a named log would delete positions in other logs */
 export async function checkOnlyTopic(client: Client, group: string, log: string): Promise<void> {
-  if (storedName(log) === DEFAULT_LOG_NAME) return;
+  if (topicOf(log) === DEFAULT_LOG_NAME) return;
   if ((await positionsOf(client, group)).every((one) => covers(log, one.source))) return;
   const others = topicOf(log) === log ? "topics" : "logs";
   throw invalidValue(

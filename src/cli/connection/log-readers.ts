@@ -1,3 +1,4 @@
+import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
 import { printable } from "../../common/text/printable.ts";
@@ -52,13 +53,8 @@ export async function askAllReaders(
   const timeoutMs = Math.min(timeout, TIMEOUT_MS);
   const request = { consistency: "CONSISTENCY_LOCAL", brief: true } as const;
   const lists = (await resolveEndpoints(endpoints)).map(async (address) => {
-    const { logs } = await callNode(
-      address,
-      "ListLogs",
-      request,
-      timeoutMs,
-      await connection.access(),
-    );
+    const access = await connection.access();
+    const { logs } = listedLogs(await callNode(address, "ListLogs", request, timeoutMs, access));
     return { address, logs };
   });
   const { address, logs } = await Promise.any(lists).catch(() => ({ address: "", logs: [] }));

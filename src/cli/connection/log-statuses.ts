@@ -1,5 +1,7 @@
+import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type NamedLog, sequenceOf } from "../../common/log-id.ts";
+import { withPartitionNames } from "../../common/stored-name.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { callNode } from "./call-node.ts";
 import type { ClusterConnection } from "./cluster-connection.ts";
@@ -38,7 +40,7 @@ export async function askLogsOnNodes(
       try {
         const answer = await callNode(clientAddress, "ListLogs", request, timeoutMs, access);
         if (answer.hidden > 0) hidden = `this client has no right to ${answer.hidden} of them`;
-        return answer.logs.filter(({ id }) => id !== DEFAULT_LOG.id);
+        return listedLogs(answer).logs.filter(({ id }) => id !== DEFAULT_LOG.id);
       } catch (thrown) {
         const { message } = LogError.from(thrown);
         failure = `${nodeId} does not list them: ${message}`;
@@ -47,7 +49,8 @@ export async function askLogsOnNodes(
     }),
   );
 
-  const names = new Map(answers.flat().map(({ id, name }) => [id, name]));
+  // A node may not know of an extension yet.
+  const names = new Map(withPartitionNames(answers.flat()).map(({ id, name }) => [id, name]));
   const inOrder = [...names].sort(([a], [b]) => sequenceOf(a) - sequenceOf(b));
   const logs = inOrder.map(([id, name]) => ({
     id,

@@ -1,7 +1,7 @@
 import { basename, dirname, resolve } from "node:path";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
-import { partitionsOf, storedName } from "../../common/partition-name.ts";
-import { namesText } from "../../common/topics.ts";
+import { coversLog } from "../../common/partition-name.ts";
+import { logsOfTopic, namesText } from "../../common/topics.ts";
 import { cipherIdOfCut, LOG_DIRECTORY, nameOf } from "../../storage/disk/layout.ts";
 import { nodeFileSystem } from "../../storage/system/file-system.ts";
 import { isCorruption, losesEntries } from "../../storage/recovery/finding.ts";
@@ -10,6 +10,7 @@ import { storedIdentity, storedLogs } from "../../storage/recovery/stored-logs.t
 import { EXIT, invalidValue } from "../failure.ts";
 import { givenLog, type LogArguments } from "../arguments/log-flag.ts";
 import { shellWord } from "../../common/shell-word.ts";
+import { withPartitionNames } from "../../common/stored-name.ts";
 import { say } from "../output/terminal.ts";
 
 /** One log of a data directory. */
@@ -36,13 +37,15 @@ export async function logsIn(path: string, only?: string): Promise<readonly LogP
     say(`warning: the log in ${file} is left out: ${what}`);
   }
   const own = (await storedIdentity(nodeFileSystem, path))?.log?.name ?? DEFAULT_LOG_NAME;
-  const all = [{ name: own, path }];
+  const stored: LogPlace[] = [{ name: own, path }];
   for (const log of ready) {
-    all.push({ name: log.identity?.log?.name ?? nameOf(log.path), path: log.path });
+    stored.push({ name: log.identity?.log?.name ?? nameOf(log.path), path: log.path });
   }
+  const all = withPartitionNames(stored);
   if (only === undefined) return all;
-  const named = all.filter(({ name }) => name === storedName(only));
-  if (named.length > 0) return storedName(only) === only ? partitionsOf(all, only) : named;
+
+  const named = logsOfTopic(all, only).filter(({ name }) => coversLog(only, name));
+  if (named.length > 0) return named;
   const hint = `it has ${namesText(all.map(({ name }) => name))}`;
   throw invalidValue("--log", `${path} has no log ${only}`, hint);
 }
@@ -58,7 +61,7 @@ export async function pathOfLog(path: string, args: LogArguments): Promise<strin
   const [first, ...others] = await logsIn(path, name);
   if (others.length > 0) {
     const names = namesText(others.map((log) => log.name));
-    const which = name === undefined ? "the default log" : `partition 0 of ${name}`;
+    const which = name === undefined ? "the default log" : first?.name;
     say(`${path}: this is ${which}; --log chooses another: ${names}`);
   }
 

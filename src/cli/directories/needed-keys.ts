@@ -1,6 +1,5 @@
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import { LogError } from "../../common/errors.ts";
-import { DEFAULT_LOG } from "../../common/log-id.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { keysOf } from "../../features/encryption/encryption.ts";
 import { stateKeys } from "../../features/encryption/stored-texts.ts";
 import type { LogState } from "../../statemachine/log-state.ts";
@@ -93,7 +92,7 @@ function allOn(member: string | undefined, args: ClusterArguments): Promise<Keys
   return withClient(args, async (client) => {
     const all: KeysOfLogs = new Map();
     for (const { id, name } of await askEveryLog(args)) {
-      const { admin } = id === DEFAULT_LOG.id ? client : client.log(exactName(name), { id });
+      const { admin } = partitionHandle(client, name, id);
       const answer = await admin.segments({ member, keys: true });
       all.set(name, [...keysIn(answer.segments), ...(answer.stateKeys?.keyIds ?? [])]);
     }

@@ -1,7 +1,6 @@
 import { isFailure, whyDown } from "../../common/connection-failures.ts";
 import { formatCount, joinNames } from "../../common/text/event-text.ts";
 import { LogError } from "../../common/errors.ts";
-import { withExactLogs } from "../../common/log-hints.ts";
 import { majorityOf } from "../../common/membership.ts";
 import { ageText } from "../../common/text/quantity.ts";
 import { MAX_LAG_ENTRIES } from "../../replica/observers/spare-voters.ts";
@@ -428,9 +427,5 @@ export function diagnose(cluster: ClusterObservation, stop?: string): Findings {
     found.push({ name: "logs", ...unknown(`not all logs were checked: ${cluster.unseen}`) });
   }
 
-  const exact = (text: string): string => withExactLogs(text, cluster.named ?? []);
-  return {
-    cluster,
-    found: found.map((one) => ({ ...one, what: exact(one.what), fix: exact(one.fix) })),
-  };
+  return { cluster, found };
 }

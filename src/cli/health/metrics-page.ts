@@ -1,3 +1,5 @@
+import type { NamedLog } from "../../common/log-id.ts";
+import { nameDecoder } from "../../common/stored-name.ts";
 import type { MetricSample } from "../../replica/observers/metrics/metrics.ts";
 
 /** The samples of a node's metrics, by their name. */
@@ -6,12 +8,17 @@ export type MetricsPage = ReadonlyMap<string, readonly MetricSample[]>;
 const SAMPLE = /^([a-z_][\w:]*)(?:\{(.*)\})? (\S+)$/gim;
 const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g;
 
-/** Parses Prometheus' text format, as `metricsText` writes it. */
-export function parseMetrics(text: string): MetricsPage {
+/**
+ * Parses Prometheus' text format, as `metricsText` writes it.
+ * @param logs the logs of the cluster, whose names the labels get
+ */
+export function parseMetrics(text: string, logs: readonly NamedLog[] = []): MetricsPage {
+  const decode = nameDecoder(logs);
   const page = new Map<string, MetricSample[]>();
   for (const [, name = "", pairs = "", value = ""] of text.matchAll(SAMPLE)) {
     const labels = [...pairs.matchAll(LABEL)].map(([, label = "", escaped = ""]) => {
-      return [label, escaped.replace(/\\(.)/g, (_, one: string) => (one === "n" ? "\n" : one))];
+      const plain = escaped.replace(/\\(.)/g, (_, one: string) => (one === "n" ? "\n" : one));
+      return [label, label === "log" || label === "topic" ? decode(plain) : plain];
     });
     page.getOrInsert(name, []).push({
       name,

@@ -102,11 +102,17 @@ async function observeLogs(
   nodes: ClusterObservation["nodes"],
   args: Asking,
 ): Promise<ClusterObservation> {
-  const [metrics, ofDefault, { logs, unseen }] = await Promise.all([
+  const [texts, ofDefault, { logs, unseen }] = await Promise.all([
     askMetrics(nodes, args),
     askLeader(nodes, undefined, args),
     askLogsOnNodes(args.connection, nodes, args.timeout),
   ]);
+  const metrics = new Map(
+    texts.map(([nodeId, text]) => [
+      nodeId,
+      text instanceof LogError ? text : parseMetrics(text, logs),
+    ]),
+  );
 
   const named: ObservedLog[] = [];
   const observeLog = async ({ id, name, nodes: ofLog }: LogOnNodes): Promise<ObservedLog[]> => {
@@ -179,19 +185,19 @@ async function withBlockingConsumer(
 async function askMetrics(
   nodes: ClusterObservation["nodes"],
   { connection, timeout: timeoutMs }: Asking,
-): Promise<ClusterObservation["metrics"]> {
+): Promise<readonly (readonly [nodeId: string, text: string | LogError])[]> {
   const access = await connection.access();
 
   const up = nodes.filter((node) => !isDown(node));
   const pages = up.map(async ({ clientAddress, nodeId }) => {
     const request = { metricPrefixes: CHECKED_METRICS };
     const page = await callNode(clientAddress, "Diagnostics", request, timeoutMs, access).then(
-      (answer) => parseMetrics(answer.metrics),
+      (answer) => answer.metrics,
       (thrown: unknown) => LogError.from(thrown),
     );
     return [nodeId, page] as const;
   });
-  return new Map(await Promise.all(pages));
+  return await Promise.all(pages);
 }
 
 async function askLeader(

@@ -1,11 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Admin } from "../../client/admin/admin.ts";
 import type { ClusterMember } from "../../client/admin/members.ts";
 import type { Client } from "../../client/index.ts";
 import type { CallOptions } from "../../client/connection/calls.ts";
 import { copyError, LogError, withoutHint } from "../../common/errors.ts";
 import { printable } from "../../common/text/printable.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { EXIT, Failure } from "../failure.ts";
 import { logsText } from "../health/named-logs.ts";
 import { say } from "../output/terminal.ts";
@@ -53,7 +53,7 @@ export async function untilVoter(client: Client, nodeId: string, timeoutMs: numb
 
     // The node becomes a voter in the default log first, and then copies the other logs.
     const [log, ...more] = found?.awaitedBy ?? [];
-    const copying = log === undefined ? found : await memberNow(client.log(exactName(log)).admin);
+    const copying = log === undefined ? found : await memberNow(partitionHandle(client, log).admin);
     const catchUp = copying?.catchUp;
     const where = log === undefined ? "" : `${logsText([log, ...more])}: `;
     if (found !== undefined) last = `${where}${catchUp ? catchUpText(catchUp) : found.role}`;

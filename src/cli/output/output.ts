@@ -3,7 +3,6 @@ import stringWidth from "string-width";
 import type { OfTopic } from "../../client/index.ts";
 import { printable, printableLines } from "../../common/text/printable.ts";
 import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { jsonLine } from "../../common/text/json-line.ts";
 import { hasReaderLeft } from "./terminal.ts";
 
@@ -229,10 +228,9 @@ export function printOfTopic<Result extends object>(
   result: OfTopic<Result>,
   formatResult: (result: Result, partition?: string) => string,
 ): Promise<void> {
-  const texts = result.partitions?.map((one) => {
-    const name = exactName(one.log);
-    return `${name}: ${formatResult(one, name).replaceAll("\n", "\n  ")}`;
-  });
+  const texts = result.partitions?.map(
+    (one) => `${one.log}: ${formatResult(one, one.log).replaceAll("\n", "\n  ")}`,
+  );
   return printObject(format, result, texts?.join("\n") ?? formatResult(result));
 }
 

@@ -1,6 +1,6 @@
 import { LogError } from "../../common/errors.ts";
 import type { LogId } from "../../common/log-id.ts";
-import { storedName } from "../../common/partition-name.ts";
+import { isSamePartition } from "../../common/partition-name.ts";
 import type { Clock } from "../../common/platform.ts";
 import type { GroupPicture, GroupsPicture } from "../../common/scene/scene.ts";
 import { Semaphore } from "../../common/semaphore.ts";
@@ -43,11 +43,12 @@ export class LiveGroups {
 
   /** @throws RequestError if no node lists the groups of the log itself */
   async of(name: string, logs: readonly LocatedLog[], ask: AskGroups): Promise<GroupsPicture> {
-    const readsIt = ({ source }: GroupPicture) => storedName(source ?? "") === name;
+    const isOwn = (log: LocatedLog) => isSamePartition(log.name, name);
+    const readsIt = ({ source }: GroupPicture) => isSamePartition(source ?? "", name);
     const turns = new Semaphore(LOGS_AT_ONCE);
     const answerOf = async (log: LocatedLog): Promise<Answer> => {
       const known = this.#answers.get(log.id);
-      const isOfOthers = log.name !== name && known?.groups.some(readsIt) === false;
+      const isOfOthers = !isOwn(log) && known?.groups.some(readsIt) === false;
       if (isOfOthers && this.#clock.nowMs() - known.askedMs < OTHERS_EVERY_MS) return known;
       return turns.run(() => this.#ask(log, ask));
     };
@@ -56,11 +57,11 @@ export class LiveGroups {
     );
     this.#answers = new Map(found.map(({ log, answer }) => [log.id, answer]));
 
-    const own = found.find(({ log }) => log.name === name)?.answer ?? { error: unanswered(name) };
+    const own = found.find(({ log }) => isOwn(log))?.answer ?? { error: unanswered(name) };
     if (own.error !== undefined) throw requestErrorOf(own.error);
 
     const groups = found.flatMap(({ log, answer }) =>
-      log.name === name
+      isOwn(log)
         ? answer.groups
         : answer.groups.filter(readsIt).map((group) => ({ ...group, storedIn: log.name })),
     );

@@ -1,5 +1,11 @@
 import type { Readable } from "node:stream";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../../common/log-id.ts";
+import {
+  exactName,
+  isSamePartition,
+  partitionName,
+  partitionOf,
+} from "../../common/partition-name.ts";
 import type { Overview } from "../../common/scene/overview.ts";
 import type { GroupsPicture, LogSummary } from "../../common/scene/scene.ts";
 import { systemClock } from "../../common/system-platform.ts";
@@ -38,8 +44,8 @@ export class LiveLogs implements ViewSource {
   readonly #default: LiveSource;
   /** The named logs that a page has asked for. */
   readonly #named = new Map<LogId, LiveSource>();
-  /** The ids of the logs by name, as the nodes last listed them. */
-  #ids: ReadonlyMap<string, LogId> = new Map();
+  /** The named logs, as the nodes last listed them. */
+  #listed: readonly NamedLog[] = [];
   /** Where the logs were when the nodes last listed them. */
   #located = { atMs: -Infinity, logs: [] as readonly LocatedLog[] };
   readonly #groups = new LiveGroups(systemClock);
@@ -74,8 +80,8 @@ export class LiveLogs implements ViewSource {
     const { failure, logs } = await askLogsOnNodes(this.#connection, nodes, ASK_TIMEOUT_MS);
     // A node that is behind may still list a deleted log of the same name. The newer log comes
     // later and wins.
-    const byName = new Map(logs.map((log) => [log.name, log]));
-    this.#ids = new Map([...byName].map(([name, { id }]) => [name, id]));
+    const byName = new Map(logs.map((log) => [exactName(log.name), log]));
+    this.#listed = [...byName.values()];
     if (failure === undefined && leaderOf(nodes) !== undefined) await this.#closeDeleted();
 
     const all = [{ ...DEFAULT_LOG, nodes }, ...byName.values()];
@@ -111,9 +117,24 @@ export class LiveLogs implements ViewSource {
   async ofLog(name: string): Promise<ViewSource> {
     if (name === DEFAULT_LOG_NAME) return this.#default;
     // While the nodes are down, they list no logs. The page must still show and start them.
-    const shown = [...this.#named].findLast(([, source]) => source.name === name)?.[0];
-    const id = this.#ids.get(name) ?? shown ?? (await this.#lookUp(name));
-    return this.#named.getOrInsertComputed(id, () => this.#sourceOf({ id, name }));
+    const isMeant = (log: { readonly name: string }) => isSamePartition(log.name, name);
+    const listed = this.#listed.find(isMeant);
+    const shown = [...this.#named.values()].findLast(isMeant);
+    if (listed === undefined && shown !== undefined) return shown;
+
+    const log = listed ?? (await this.#lookUp(name));
+    return this.#named.getOrInsertComputed(log.id, () => this.#sourceOf(this.#withNewestName(log)));
+  }
+
+  /** An extension renames partition 0 while a page shows it. */
+  #withNewestName({ id, name }: NamedLog): NamedLog {
+    const newest = () => this.#listed.find((log) => log.id === id)?.name ?? name;
+    return {
+      id,
+      get name() {
+        return newest();
+      },
+    };
   }
 
   #sourceOf(log: NamedLog | undefined): LiveSource {
@@ -139,21 +160,22 @@ export class LiveLogs implements ViewSource {
   }
 
   /** After a 404 the page drops its picture, so only a majority may deny a log. */
-  async #lookUp(name: string): Promise<LogId> {
+  async #lookUp(name: string): Promise<NamedLog> {
     try {
       const endpoints = (await this.#findNodes()).map(({ address }) => address).join(",");
-      const { id } = await askLog(
+      const { id, partitions = 1 } = await askLog(
         { connection: this.#connection, endpoints, timeout: ASK_TIMEOUT_MS },
         name,
       );
-      return id;
+      const { partition, topic } = partitionOf(name);
+      return { id, name: partitionName(topic, partition, partitions) };
     } catch (thrown) {
       throw requestErrorOf(thrown);
     }
   }
 
   async #closeDeleted(): Promise<void> {
-    const ids = new Set(this.#ids.values());
+    const ids = new Set(this.#listed.map(({ id }) => id));
     for (const [id, source] of this.#named) {
       if (ids.has(id)) continue;
       this.#named.delete(id);

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Client, Producer } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
@@ -11,7 +12,6 @@ import type {
   StructurePicture,
   Subject,
 } from "../../common/scene/scene.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { callNode } from "../connection/call-node.ts";
 import type { ClusterConnection, IdentityArguments } from "../connection/cluster-connection.ts";
 import { packagePath } from "../../server/package-files.ts";
@@ -262,7 +262,7 @@ export class LiveSource implements ViewSource {
 
   async #connect(nodes: readonly LiveNode[]): Promise<PageClient> {
     const client = await connectPage(this.#connection, nodes, this.#processes);
-    const log = client.log(exactName(this.name), { id: this.#log?.id });
+    const log = partitionHandle(client, this.name, this.#log?.id);
     log.on("leader", ({ id }) => (this.#leader = id));
     // Each record gets its own entry, so that the user sees them arrive one by one.
     return { client, producer: log.producer({ batchRecords: 1 }) };

@@ -1,7 +1,8 @@
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Client, Log } from "../../client/index.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
-import { exactName, withStoredNames } from "../../common/partition-name.ts";
+import { topicOf } from "../../common/topics.ts";
 import type { SnapshotResult } from "../../common/scene/scene.ts";
 import { RequestError, type SnapshotSource } from "../../view/server.ts";
 import { snapshotAnswer } from "../../view/snapshot-answer.ts";
@@ -47,7 +48,7 @@ export class LiveSnapshots implements SnapshotSource {
   take(log: string): Promise<SnapshotResult> {
     return this.#withClient(log, async (client) => {
       // The page shows one partition, so the others are left alone.
-      const taken = await client.log(exactName(log)).admin.triggerSnapshot(LIMIT);
+      const taken = await partitionHandle(client, log).admin.triggerSnapshot(LIMIT);
       const { deletedSegments, reason } = taken.cleanup ?? {};
       const isPending = reason === "in progress" || reason === "follower";
       return {
@@ -74,11 +75,11 @@ export class LiveSnapshots implements SnapshotSource {
   }
 
   async #demoLog(client: Client): Promise<Log> {
-    const logs = withStoredNames(await client.logs.list(LIMIT));
+    const logs = await client.logs.list(LIMIT);
     const own = logs.find(({ id }) => id === this.#demo?.id);
     if (own !== undefined) return client.log(own.name, { id: own.id ?? undefined });
     let name = DEMO_NAME;
-    const taken = new Set(logs.map((log) => log.name));
+    const taken = new Set<string>(logs.map((log) => topicOf(log.name)));
     for (let number = 2; taken.has(name); number++) name = `${DEMO_NAME}-${number}`;
     const log = await client.logs.create(name, DEMO_SETTINGS, LIMIT);
     this.#demo = await client.logs.describe(name, LIMIT);

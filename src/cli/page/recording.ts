@@ -7,6 +7,7 @@ import { makeDurable } from "../../common/system-durable-file.ts";
 import { MOMENTS_FILE, parseMomentLog, readMomentLog } from "../../testing/chaos/moment-log.ts";
 import { NodeTrace } from "../../testing/chaos/node-trace.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { exactName, isSamePartition } from "../../common/partition-name.ts";
 import type { SceneHead, SceneRecord } from "../../common/scene/scene.ts";
 import {
   type RunEvent,
@@ -114,7 +115,10 @@ function isRunEvent({ timeMs, event, facts }: Readonly<Record<string, unknown>>)
  * shows the log in which the last failpoint fired, or else the one with the most appends.
  */
 function openTest(run: RecordedRun, events: readonly RunEvent[]): OpenedRecording {
-  const names = [...new Set([DEFAULT_LOG_NAME, ...events.flatMap(({ log }) => log ?? []).sort()])];
+  // An extension during the test renames partition 0.
+  const mentioned = [...new Set(events.flatMap(({ log }) => log ?? []))].sort();
+  const newest = new Map([DEFAULT_LOG_NAME, ...mentioned].map((name) => [exactName(name), name]));
+  const names = [...newest.values()];
   const sourceOf = (log: string): ViewSource => ({
     scene: () => sceneSource(sceneOfTest(run, events, log)).scene(),
   });
@@ -122,7 +126,7 @@ function openTest(run: RecordedRun, events: readonly RunEvent[]): OpenedRecordin
     ...sourceOf(DEFAULT_LOG_NAME),
     logs: async () => names.map((name) => ({ name })),
     ofLog: async (name) => {
-      if (names.includes(name)) return sourceOf(name);
+      if (names.some((one) => isSamePartition(one, name))) return sourceOf(name);
       throw new RequestError(404, "the recording has no such log");
     },
   };

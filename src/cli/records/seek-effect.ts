@@ -1,8 +1,8 @@
 // This file says what `balsa group seek` changes.
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Move } from "../../client/admin/group-changes.ts";
 import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { positionsOf } from "../connection/listed-groups.ts";
 import { pluralize } from "../output/numbers.ts";
 
@@ -39,7 +39,7 @@ export async function askBeforeSeek(
 
   const steps = moves.map(async ({ nextOffset, source, ...move }) => {
     const log = source.binding.name;
-    const read = client.log(exactName(log));
+    const read = partitionHandle(client, log);
     const { highWatermark, logStartOffset } = await read.offsets();
     const settings = await read.admin.settings().catch(unlessDenied);
 

@@ -1,5 +1,4 @@
 import type { Client, Log, LogSettings } from "../../client/index.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { topicOf } from "../../common/topics.ts";
 import { deletionsBy } from "../../node/config/setting-deletions.ts";
 import { partitionsIn } from "../connection/cluster-logs.ts";
@@ -22,7 +21,7 @@ export async function confirmDeletions(
 
   const deletions = new Set<string>();
   let offsets = 0;
-  for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(exactName(name)))) {
+  for (const one of isOne ? [log] : partitions.map(({ name }) => client.log(name))) {
     // Each partition's settings are read, because an interrupted change may have left the
     // partitions with different ones.
     const current = await one.admin.settings();

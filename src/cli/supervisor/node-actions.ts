@@ -3,7 +3,6 @@ import { LogError } from "../../common/errors.ts";
 import { messageAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import { type FailpointRule, type FailpointHit, placeText } from "../../common/failpoints.ts";
-import { storedName } from "../../common/partition-name.ts";
 import { poll } from "../../common/system-poll.ts";
 import { CatchUp } from "../connection/catch-up.ts";
 import { leaderOf } from "../connection/cluster-client.ts";
@@ -148,7 +147,7 @@ export class NodeActions {
       throw refusal("the cluster takes no failpoints now");
     }
 
-    const named = log === undefined || log === DEFAULT_LOG_NAME ? undefined : storedName(log);
+    const named = log === DEFAULT_LOG_NAME ? undefined : log;
     // Check that the log exists, but ignore any other error. The lookup fails if the cluster has no
     // majority, and a user may want to arm a failpoint just then, for the next election.
     if (named !== undefined) {

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import { exactName } from "../../common/partition-name.ts";
+import { partitionName, partitionOf } from "../../common/partition-name.ts";
 import { identify } from "../../storage/system/process-identity.ts";
 import type { ClusterConnection } from "../connection/cluster-connection.ts";
 import { EXIT, reportOf } from "../failure.ts";
@@ -229,7 +229,9 @@ export class Supervisor {
     if (log === undefined) return this.#act(request, requester);
 
     const { partitions = 1 } = await this.#actions.resolve(log);
-    const which = partitions > 1 ? `${exactName(log)}, one of ${partitions} partitions` : log;
+    const { partition, topic } = partitionOf(log);
+    const which =
+      partitions > 1 ? `${partitionName(topic, partition)}, one of ${partitions} partitions` : log;
     const leader = (await this.#actions.select(["leader"], log)).map(({ name }) => name);
     const nodes = request.nodes.flatMap((name) => (name === "leader" ? leader : name));
     const { lines } = await this.#act({ ...request, nodes }, requester);

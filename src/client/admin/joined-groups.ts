@@ -122,9 +122,10 @@ export function joinedGroup<Group extends ConsumerGroup>(all: NonEmptyArray<Grou
   const lagMs = largest(all.map((one) => (one.lag > 0 ? one.lagMs : undefined)));
   const stalledMs = largest(all.map((one) => one.stalledMs));
   const { notStarted: _, ...shared } = first;
+  const source: ConsumerGroup["source"] = first.source && topicOf(first.source);
   return {
     ...shared,
-    ...(first.source && { source: topicOf(first.source) }),
+    ...(source && { source }),
     nextOffset: sum("nextOffset"),
     lag: sum("lag"),
     usedTimestamp: Math.max(...all.map((one) => one.usedTimestamp)),

@@ -1,8 +1,9 @@
+import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { LogError } from "../../common/errors.ts";
 import { MAX_LOGS } from "../../common/limits.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { partitionsOf, withExactNames } from "../../common/partition-name.ts";
+import { partitionsOf } from "../../common/partition-name.ts";
 import { randomHex } from "../../common/platform.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
@@ -101,7 +102,8 @@ const TOKEN_BYTES = 8;
 export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext) => Log): Logs {
   const list = async (options?: CallOptions): Promise<readonly LogInfo[]> => {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: false } as const;
-    return (await callCluster(cluster, "read", "ListLogs", request, options)).logs.map(logInfo);
+    const answer = await callCluster(cluster, "read", "ListLogs", request, options);
+    return listedLogs(answer).logs.map(logInfo);
   };
 
   return {
@@ -148,7 +150,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       const request = { id, partitions, token, refuseReorderedKeys };
       await callCluster(cluster, "change", "AddPartitions", request, options);
     },
-    list: async (options) => withExactNames(await list(options)),
+    list,
     async describe(name, options) {
       const log = cluster.forLog(name);
       const id = await logIdOf(log, options);
@@ -156,8 +158,8 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       const found = all.find((one) => (one.id ?? DEFAULT_LOG.id) === id);
       if (found === undefined) throw deletedLog(name);
 
-      const partitions = log.binding.meansTopic ? withExactNames(partitionsOf(all, name)) : [];
-      return partitions.length > 1 ? topicInfo(found, partitions) : { ...found, name };
+      const partitions = log.binding.meansTopic ? partitionsOf(all, name) : [];
+      return partitions.length > 1 ? topicInfo({ ...found, name }, partitions) : { ...found, name };
     },
     async delete(name, options = {}) {
       if (checkTopicName(name) === DEFAULT_LOG_NAME) {

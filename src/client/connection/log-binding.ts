@@ -2,16 +2,16 @@ import { reasonOf } from "../../common/error-reasons.ts";
 import { copyError, LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
-import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import {
   exactName,
   namesOnePartition,
   needsPartition,
   partitionOf,
-  storedName,
 } from "../../common/partition-name.ts";
 import type { Cancel, Scheduler, SinceCongested } from "../../common/platform.ts";
 import { Scope } from "../../common/scope.ts";
+import { storedName } from "../../common/stored-name.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import type { ResolveLogResponse, WireConsistency } from "../../wire/messages/log-messages.ts";
 import type { ClusterBinding } from "./binding.ts";
@@ -55,11 +55,11 @@ export class LogBinding {
     this.name = name;
     this.givenName = given;
     this.partition = partitionOf(name).partition;
-    this.meansTopic = name !== DEFAULT_LOG.name && !namesOnePartition(given);
+    this.meansTopic = name !== DEFAULT_LOG_NAME && !namesOnePartition(given);
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#expected = expected;
-    if (name === DEFAULT_LOG.name) this.#id = DEFAULT_LOG.id;
+    if (name === DEFAULT_LOG_NAME) this.#id = DEFAULT_LOG.id;
   }
 
   get clusterId(): string | undefined {

@@ -3,6 +3,7 @@
 // them with their offsets as sequence numbers, and the source log stores that producer's last
 // sequence number. A consumer group could track the progress too, but between two calls of
 // `redriveQueue` it would look like a lagging consumer.
+import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { invalid, LogError } from "../../common/errors.ts";
 import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
@@ -236,12 +237,9 @@ class Redrive {
       deadLetters === undefined ? [] : await Topic.of(forLog(deadLetters)).resolved(this.#call);
     const named = await Promise.all(namedLogs.map((log) => logIdOf(log, this.#call)));
     const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
-    const { logs } = await callCluster(
-      forLog(DEFAULT_LOG_NAME),
-      "read",
-      "ListLogs",
-      request,
-      this.#call,
+    const cluster = forLog(DEFAULT_LOG_NAME);
+    const { logs } = listedLogs(
+      await callCluster(cluster, "read", "ListLogs", request, this.#call),
     );
 
     const { deadLetterLogIds, totals } = this.#queue;

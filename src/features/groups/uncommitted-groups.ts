@@ -1,6 +1,6 @@
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import type { Pace } from "../../common/pace.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import { topicOf } from "../../common/topics.ts";
 import { Lookups } from "../../replica/reads/lookups.ts";
 import type { NamedPosition } from "../../statemachine/positions.ts";
 import type { FeatureContext } from "../context.ts";
@@ -96,9 +96,8 @@ export class UncommittedGroups {
   ): Iterable<{ attendance: KafkaAttendance; group: string; source: LogId }> {
     if (subscriptions === undefined) return;
     const { catalogue, positions } = this.#context.state;
-    const topics = Map.groupBy(
-      [DEFAULT_LOG, ...catalogue.logs],
-      (log) => partitionOf(log.name).topic,
+    const topics = Map.groupBy([DEFAULT_LOG, ...catalogue.logs], (log): string =>
+      topicOf(log.name),
     );
 
     for (const group of subscriptions.names()) {

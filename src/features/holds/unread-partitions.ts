@@ -1,4 +1,4 @@
-import { exactName } from "../../common/partition-name.ts";
+import { partitionOf } from "../../common/partition-name.ts";
 import { joinNames } from "../../common/text/event-text.ts";
 import { topicOf } from "../../common/topics.ts";
 import type { FeatureContext } from "../context.ts";
@@ -35,12 +35,12 @@ export class UnreadPartitions {
 
   check(): void {
     const { clock, leader, logRef, neighbour } = this.#context;
-    const reports = leader.role === "leader" && logRef.name === topicOf(logRef.name);
+    const reports = leader.role === "leader" && partitionOf(logRef.name).partition === 0;
     const partitions = reports ? this.#consumers.partitions : [];
     const withRecords = partitions.flatMap(({ id, name }, partition) => {
       const { isCurrent, state } = neighbour(id) ?? {};
       const hasRecords = isCurrent && state && state.highWatermark > state.logStartOffset;
-      return hasRecords ? [{ name: exactName(name), partition }] : [];
+      return hasRecords ? [{ name, partition }] : [];
     });
 
     const consumers = this.#consumers.all(partitions);
@@ -73,7 +73,7 @@ export class UnreadPartitions {
 
   /** Not every reader of the status may see an encrypted name, or the names in other logs. */
   #nameOf([{ isEncrypted, kind, log, name }]: TopicConsumer): string {
-    if (topicOf(log.name) !== this.#context.logRef.name) return `a ${kind} of another log`;
+    if (topicOf(log.name) !== topicOf(this.#context.logRef.name)) return `a ${kind} of another log`;
     return isEncrypted ? `a ${kind}` : `the ${kind} ${JSON.stringify(name())}`;
   }
 }

@@ -1,5 +1,5 @@
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import { partitionOf, partitionsOf } from "../../common/partition-name.ts";
 import { type Problem, problemsOf } from "../../common/problems.ts";
 import type { Feature } from "../../replica/feature.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -95,7 +95,7 @@ export class TopicSettings implements Feature {
       // not, its topic was deleted or is not known here yet, and the name may belong to another
       // topic.
       if (logs.some(({ id }) => id === logRef.id)) {
-        this.#partitionZeroId = [DEFAULT_LOG, ...logs].find(({ name }) => name === topic)?.id;
+        this.#partitionZeroId = partitionsOf(logs, topic)[0]?.id;
       }
     }
 

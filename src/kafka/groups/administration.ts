@@ -1,6 +1,5 @@
 // This file handles the calls with which tools list, describe and delete groups.
 import { LogError } from "../../common/errors.ts";
-import { partitionOf } from "../../common/partition-name.ts";
 import type { Handler, KafkaCall, KafkaContext } from "../context.ts";
 import { type KafkaCode, KafkaError } from "../errors.ts";
 import type { ResponseOf } from "../protocol/api.ts";
@@ -61,7 +60,9 @@ async function listKnownGroups(context: KafkaContext): Promise<KnownGroups> {
   if (running === undefined) throw notCoordinator();
   const positions = await running.positions.all();
   const names = new Map(
-    [...(await knownTopics(context))].map(([name, id]) => [id, partitionOf(name).topic]),
+    [...(await knownTopics(context))].flatMap(([topic, ids]) =>
+      ids.map((id) => [id, topic] as const),
+    ),
   );
   const groups = new Map<string, KnownGroup>();
   for (const group of new Set([...positions.keys(), ...running.groups.keys()])) {

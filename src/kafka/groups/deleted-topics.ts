@@ -11,7 +11,7 @@ const LAST_SEEN_LOG_IDS = new WeakMap<KafkaSession, Map<string, LogId | undefine
 
 export function rememberTopic({ session }: KafkaCall, topics: Topics, topic: string): void {
   const logs = LAST_SEEN_LOG_IDS.get(session) ?? new Map<string, LogId | undefined>();
-  LAST_SEEN_LOG_IDS.set(session, logs.set(topic, topics.get(topic)));
+  LAST_SEEN_LOG_IDS.set(session, logs.set(topic, topics.get(topic)?.[0]));
 }
 
 export function refersToDeletedTopic(
@@ -20,7 +20,7 @@ export function refersToDeletedTopic(
   topic: string,
 ): boolean {
   const meant = LAST_SEEN_LOG_IDS.get(session)?.get(topic);
-  return meant !== undefined && meant !== topics.get(topic);
+  return meant !== undefined && meant !== topics.get(topic)?.[0];
 }
 
 /**
@@ -31,7 +31,9 @@ export function refersToDeletedTopic(
  */
 export function forgetDeletedTopics({ session }: KafkaCall, topics: Topics): void {
   const logs = LAST_SEEN_LOG_IDS.get(session);
-  for (const [topic, meant] of logs ?? []) if (meant !== topics.get(topic)) logs?.delete(topic);
+  for (const [topic, meant] of logs ?? []) {
+    if (meant !== topics.get(topic)?.[0]) logs?.delete(topic);
+  }
 }
 
 /**

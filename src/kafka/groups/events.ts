@@ -53,7 +53,7 @@ export type GroupRequest =
       readonly type: "sync";
       readonly assignments: readonly Assignment[];
       /** The id of each existing log, by the log's name. */
-      readonly logs?: ReadonlyMap<string, LogId>;
+      readonly logs?: ReadonlyMap<string, LogId | undefined>;
     } & MemberIdentity)
   | ({ readonly type: "heartbeat" } & MemberIdentity)
   /** Asks whether the caller may commit positions. */

@@ -1,6 +1,5 @@
 // This file handles the calls with which a consumer finds the coordinator and stays in its group.
 import { hostOf } from "../../common/address.ts";
-import { partitionOf } from "../../common/partition-name.ts";
 import { NO_BROKER } from "../brokers.ts";
 import type { Handler, KafkaCall, KafkaContext } from "../context.ts";
 import { type KafkaCode, KafkaError } from "../errors.ts";
@@ -125,7 +124,7 @@ function profileOf(
 ): MemberMetadata {
   const { protocols, protocolType, rebalanceMs, sessionMs } = request;
   // A member may keep its position in a deleted log, so that log is not forgotten.
-  const logOf = (name: string) => topics.get(name) ?? known?.profile.topics.get(name);
+  const logOf = (name: string) => topics.get(name)?.[0] ?? known?.profile.topics.get(name);
   const own = new Map(topicsOf(request).map((name) => [name, logOf(name)]));
 
   return {
@@ -141,7 +140,7 @@ function profileOf(
       metadata: new Uint8Array(metadata),
     })),
     topics: own,
-    partitions: [...topics.keys()].filter((log) => own.has(partitionOf(log).topic)).length,
+    partitions: [...own.keys()].flatMap((name) => topics.get(name) ?? []).length,
   };
 }
 
@@ -158,7 +157,7 @@ function topicsOf({ protocols: [first], protocolType }: JoinRequest): readonly s
  * assignments, and they have been stored.
  */
 export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
-  asMember(context, request, call, async (coordinator, logs) => {
+  asMember(context, request, call, async (coordinator, topics) => {
     const view = coordinator.groups.get(request.group);
     const own = { protocolType: protocolTypeOf(view), protocol: view?.protocol ?? null };
     const isCurrent = view?.generation === request.generation && view.members.has(request.memberId);
@@ -170,6 +169,7 @@ export const syncGroup: Handler<typeof SYNC_GROUP> = (context, request, call) =>
     const assignments = request.assignments.map(({ memberId, assignment }) => {
       return { memberId, assignment: new Uint8Array(assignment) };
     });
+    const logs = new Map([...topics].map(([name, [id]]) => [name, id]));
     const sync = { type: "sync", ...request, assignments, logs } as const;
     const { verdict, assignment = NO_BYTES } = await coordinator.ask(sync, call.session.signal);
     requireAccepted(verdict);

@@ -3,7 +3,6 @@
 import { LogError } from "../../common/errors.ts";
 import { MAX_RECEIVED_NUMBER } from "../../common/limits.ts";
 import type { LogId } from "../../common/log-id.ts";
-import { partitionName, partitionOf } from "../../common/partition-name.ts";
 import { grants, type RightKind } from "../../common/rights.ts";
 import type { CommitRefusal } from "../../features/groups/kafka-groups-api.ts";
 import type { LogOffsets } from "../../replica/reads/read-api.ts";
@@ -283,14 +282,10 @@ function visiblePartitions(
   positions: ReadonlyMap<LogId, unknown>,
   { rights }: KafkaCall,
 ): ByTopic<number>[] {
-  const byTopic = new Map<string, number[]>();
-  for (const [name, id] of topics) {
-    if (!positions.has(id)) continue;
-    const { partition, topic } = partitionOf(name);
-    if (!byTopic.has(topic) && grants(rights, "inspect", topic)) byTopic.set(topic, []);
-    byTopic.get(topic)?.push(partition);
-  }
-  return [...byTopic].map(([name, partitions]) => ({ name, partitions }));
+  return [...topics].flatMap(([name, ids]) => {
+    const partitions = ids.flatMap((id, partition) => (positions.has(id) ? partition : []));
+    return partitions.length > 0 && grants(rights, "inspect", name) ? { name, partitions } : [];
+  });
 }
 
 function logOf(
@@ -301,8 +296,7 @@ function logOf(
   { rights }: KafkaCall,
 ): Checked {
   if (!grants(rights, need, topic)) return { index, error: "TOPIC_AUTHORIZATION_FAILED" };
-  const isTopic = partitionOf(topic).topic === topic;
-  const id = isTopic ? topics.get(partitionName(topic, index)) : undefined;
+  const id = topics.get(topic)?.[index];
   if (id === undefined) return { index, error: "UNKNOWN_TOPIC_OR_PARTITION" };
   return { index, error: "NONE", id };
 }

@@ -1,5 +1,6 @@
 // This file holds what the handlers of groups share: the coordinator, topics, rights and errors.
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
+import { partitionOf } from "../../common/partition-name.ts";
 import { messageOf } from "../../common/realms.ts";
 import { grants, type RightKind } from "../../common/rights.ts";
 import { isGroupName } from "../../features/groups/kafka-groups-api.ts";
@@ -33,13 +34,19 @@ const DISMISSALS: ReadonlySet<KafkaCode> = new Set([
   "UNKNOWN_MEMBER_ID",
 ] as const);
 
-/** Maps the name of each log to its id. A topic is identified by the log id of its partition 0. */
-export type Topics = ReadonlyMap<string, LogId>;
+/** The log ids of each topic's partitions, in order. The first one identifies the topic. */
+export type Topics = ReadonlyMap<string, readonly LogId[]>;
 
 /** Returns the logs that this node knows. The coordinator knows all, unless it was replaced. */
 export async function knownTopics({ node }: KafkaContext): Promise<Topics> {
   const logs = [DEFAULT_LOG, ...(await node.catalogue.list("local"))];
-  return new Map(logs.map(({ id, name }) => [name, id]));
+
+  const topics = new Map<string, LogId[]>();
+  for (const { id, name } of logs) {
+    const { partition, topic } = partitionOf(name);
+    topics.getOrInsert(topic, [])[partition] = id;
+  }
+  return topics;
 }
 
 /**
@@ -76,7 +83,7 @@ export function checkedMember(
   const own = member.profile.topics;
   if (!mayUse(call, "read", [...own.keys()])) throw deniedGroup();
   const isSame = ([name, id]: [string, LogId | undefined]): boolean =>
-    id === undefined || id === (topics.get(name) ?? id);
+    id === undefined || id === (topics.get(name)?.[0] ?? id);
   if ([...own].every(isSame)) return member;
   coordinator.decide({ type: "leave", group, memberId });
   return undefined;

@@ -14,9 +14,17 @@ import {
   type NamedLog,
   newLogId,
   newLogToken,
+  notAlone,
 } from "../../common/log-id.ts";
-import { partitionName, partitionsOf } from "../../common/partition-name.ts";
+import {
+  partitionName,
+  type PartitionName,
+  partitionOf,
+  partitionsOf,
+  type TopicName,
+} from "../../common/partition-name.ts";
 import { Sequencer } from "../../common/promises.ts";
+import { topicOf } from "../../common/topics.ts";
 import { requireVersion } from "../../replica/cluster-versions.ts";
 import type { Replica } from "../../replica/replica.ts";
 import {
@@ -51,7 +59,7 @@ interface WaitingCreation extends Creation {
 
 /** A log or partition that is about to be created. */
 interface NewLog {
-  readonly name: string;
+  readonly name: PartitionName;
   readonly settings: LogSettings;
   readonly token: string | undefined;
   /** Set if the log begins with the files of a backup. */
@@ -88,7 +96,7 @@ export class CatalogueChanges implements CatalogueApi {
     const { name, token } = log;
     return this.#change(async (replica) => {
       const published = (): Publication => {
-        const found = replica.state.catalogue.logs.find((one) => one.name === name);
+        const [found] = partitionsOf(replica.state.catalogue.logs, name);
         const created = found && hasToken(found, token) ? namedOf(found) : undefined;
         return { created, voters: replica.members.present().voters };
       };
@@ -108,7 +116,8 @@ export class CatalogueChanges implements CatalogueApi {
 
       checkFounders(nodeId, members.present().voters, log, isStaged);
       const added = partitions.map(({ files, settings }, at) => {
-        return { name: partitionName(name, at), settings, token, beginning: files?.beginning };
+        const own = partitionName(name, at, partitions.length);
+        return { name: own, settings, token, beginning: files?.beginning };
       });
       await this.#add(added, replica);
       return published();
@@ -241,13 +250,13 @@ export class CatalogueChanges implements CatalogueApi {
   #plan(call: WaitingCreation, replica: Replica): readonly NewLog[] {
     const { changes, done, name, partitions = 1, token } = call;
     try {
-      const existing = replica.state.catalogue.logs.find((log) => log.name === name);
+      const [existing] = partitionsOf(replica.state.catalogue.logs, name);
       if (existing === undefined || !hasToken(existing, token)) {
         const settings = this.#settingsOfNew(name, changes, partitions, replica);
         checkToken(token);
         const shared = token ?? newLogToken(this.#defaultLog.context.random);
-        return partitionNames(name, partitions).map((one) => {
-          return { name: one, settings, token: shared, done: one === name ? done : undefined };
+        return partitionNames(name, partitions).map((one, at) => {
+          return { name: one, settings, token: shared, done: at === 0 ? done : undefined };
         });
       }
 
@@ -330,12 +339,12 @@ function canShareEntry(
 ): boolean {
   if (planned.length === 0) return true;
   const hasRoom = state.catalogue.logs.length + planned.length + partitions < MAX_LOGS;
-  return hasRoom && planned.every((log) => log.name !== name);
+  return hasRoom && planned.every((log) => topicOf(log.name) !== name);
 }
 
 function checkNewName(name: string, { state }: Replica): void {
   const isDefault = checkTopicName(name) === DEFAULT_LOG_NAME;
-  if (isDefault || state.catalogue.logs.some((log) => log.name === name)) {
+  if (isDefault || state.catalogue.logs.some((log) => topicOf(log.name) === name)) {
     throw new LogError("LOG_EXISTS", `the log ${name} exists already`, {
       hint: `\`balsa log describe ${logAsLastWord(name)}\` shows it`,
     });
@@ -352,18 +361,21 @@ function hasToken({ id }: NamedLog, token: string | undefined): boolean {
   return token !== undefined && id.endsWith(`-${token}`);
 }
 
-function partitionNames(topic: string, count: number): string[] {
-  return Array.from({ length: count }, (_, partition) => partitionName(topic, partition));
+function partitionNames(topic: string, count: number): PartitionName[] {
+  return Array.from({ length: count }, (_, partition) => partitionName(topic, partition, count));
 }
 
 /** @throws LogError unless `id` belongs to partition 0 of an existing log */
 function topicWithId(
   { logs }: Catalogue,
   id: LogId,
-): { readonly name: string; readonly logs: readonly NamedLog[] } {
+): { readonly name: TopicName; readonly logs: readonly NamedLog[] } {
   const first = findLog(logs, id);
   if (first === undefined) throw deletedLog();
-  return { name: checkTopicName(first.name), logs: partitionsOf(logs, first.name) };
+
+  const { partition, topic } = partitionOf(first.name);
+  if (partition > 0) throw notAlone(first.name);
+  return { name: topic, logs: partitionsOf(logs, topic) };
 }
 
 function checkRoom(replica: Replica, added: number): void {

@@ -2,7 +2,7 @@ import type { NodeId } from "../../common/brand.ts";
 import { LogError } from "../../common/errors.ts";
 import { logAsLastWord } from "../../common/log-hints.ts";
 import type { LogId, NamedLog } from "../../common/log-id.ts";
-import { partitionsOf } from "../../common/partition-name.ts";
+import { namesOnePartition, type PartitionName } from "../../common/partition-name.ts";
 import type { Problem } from "../../common/problems.ts";
 import { COPY_CLOSED } from "../../common/text/event-text.ts";
 import { topicOf } from "../../common/topics.ts";
@@ -52,7 +52,7 @@ export class ClosedLog implements LogApi {
     addClosedGauge(this.registry, true);
   }
 
-  get name(): string {
+  get name(): PartitionName {
     return this.#logRef.name;
   }
 
@@ -168,11 +168,7 @@ export class ClosedLog implements LogApi {
     const { id, name, nodeId } = this;
     const folder = `${LOGS_DIRECTORY}/${id}`;
     const topic = topicOf(name);
-    const { length } = partitionsOf(
-      this.#defaultLog.recoveredReplica?.state.catalogue.logs ?? [],
-      topic,
-    );
-    const whole = length > 1 || topic !== name ? `${topic} with ALL its partitions` : "the log";
+    const whole = namesOnePartition(name) ? `${topic} with ALL its partitions` : "the log";
     const withoutOthers =
       `stop ${nodeId} and put the file back from a backup (never a hard-state), or see whether ` +
       "a rescue keeps the log (docs/guide/troubleshooting.md#a-log-is-closed); " +

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../common/brand.ts";
 import { cipherOf } from "../../common/log-id.ts";
+import { storedName } from "../../common/stored-name.ts";
 import type { LogDescriptor } from "../../statemachine/catalogue.ts";
 import { settingsFields } from "../../statemachine/settings.ts";
 import type { InitialIdentity } from "../../storage/named-directories.ts";
@@ -10,7 +11,7 @@ export function initialIdentityOf(log: LogDescriptor, clusterId: string): Initia
   const { id, name, preferred, settings, voters, clusterVersion, firstChain, origin } = log;
   const copied = { ...cipherOf(log), ...(origin && { originIndex: origin.lastIndex }) };
   return {
-    log: { id, name, preferred, settings: settingsFields(settings), ...copied },
+    log: { id, name: storedName(name), preferred, settings: settingsFields(settings), ...copied },
     cluster: { clusterId, voters, formed: true, initialVersion: clusterVersion, firstChain },
   };
 }

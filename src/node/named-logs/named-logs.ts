@@ -3,16 +3,15 @@ import { type FatalError, LogError } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import {
   type CatalogueIds,
-  cipherOf,
   isLogId,
   type LogId,
   type NamedLog,
   sequenceOf,
 } from "../../common/log-id.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import { type PartitionName, partitionName } from "../../common/partition-name.ts";
 import type { Cancel } from "../../common/platform.ts";
 import { within } from "../../common/scope.ts";
-import { byCreation } from "../../common/topics.ts";
+import { byCreation, topicOf } from "../../common/topics.ts";
 import { NodeMetrics } from "../../replica/observers/metrics/metrics.ts";
 import { Tracer } from "../../replica/observers/tracer.ts";
 import {
@@ -33,6 +32,7 @@ import { asFatal } from "../log-contexts.ts";
 import { ClosedLog, canBecomeNonVoter } from "./closed-log.ts";
 import type { IncomingLogs } from "./incoming-logs.ts";
 import { initialIdentityOf } from "./initial-identity.ts";
+import { LogNames } from "./log-names.ts";
 
 /**
  * The number of logs that are opened at a time. Opening them together saves writes and messages,
@@ -90,11 +90,7 @@ export class NamedLogs {
   readonly #closed = new Map<LogId, CorruptLog>();
   /** The cached result of `all`. It is cleared when a log is opened, closed or deleted. */
   #sorted: readonly LocalLog[] | undefined;
-  /**
-   * A cache of the log ids by name. It is rebuilt when a log is added on this node, or the
-   * cluster's list of logs (the catalogue) changes.
-   */
-  #byName: { readonly catalogue: Catalogue; readonly ids: ReadonlyMap<string, LogId> } | undefined;
+  readonly #names = new LogNames(() => this.#catalogue);
   /**
    * The logs that were closed as corrupt and have stopped writing, but may still have entries in
    * the journal, which is the write-ahead file that all logs of this node share.
@@ -152,15 +148,16 @@ export class NamedLogs {
     return (this.#open.get(id) ?? this.#closed.get(id))?.log;
   }
 
-  /** Returns the log with this name. A deleted log that had the same name is ignored. */
-  named(name: string): LocalLog | ClosedLog | undefined {
-    const id = this.#idsByName.get(name);
+  /** Returns the partition with this name. A deleted log that had the same name is ignored. */
+  named(name: PartitionName): LocalLog | ClosedLog | undefined {
+    const id = this.#names.idOf(name);
     return id === undefined ? undefined : this.find(id);
   }
 
-  /** Whether a log with this name is in the catalogue, or open here. */
-  knows(name: string): boolean {
-    const [id, first] = [name, partitionOf(name).topic].map((one) => this.#idsByName.get(one));
+  /** Whether a partition with this name is in the catalogue, or open here. */
+  knows(name: PartitionName): boolean {
+    const id = this.#names.idOf(name);
+    const first = this.#names.idOf(partitionName(topicOf(name), 0));
     // After a start, the catalogue may still list partitions of an earlier topic of this name.
     return id !== undefined && sequenceOf(id) >= sequenceOf(first ?? id);
   }
@@ -171,16 +168,6 @@ export class NamedLogs {
     if (sequence <= created) return true;
     const newer = this.withClosed().filter(({ id }) => sequenceOf(id) > created);
     return created + newer.length >= sequence;
-  }
-
-  get #idsByName(): ReadonlyMap<string, LogId> {
-    const catalogue = this.#catalogue;
-    if (this.#byName?.catalogue !== catalogue) {
-      const existing = this.withClosed().filter(({ id }) => !hasDeleted(catalogue, id));
-      const all = [...catalogue.logs, ...existing];
-      this.#byName = { catalogue, ids: new Map(all.map((log) => [log.name, log.id])) };
-    }
-    return this.#byName.ids;
   }
 
   /** @throws LogError LOG_NOT_FOUND | UNAVAILABLE | INVALID_ARGUMENT */
@@ -445,7 +432,7 @@ export class NamedLogs {
   /** Handles an error that an open log cannot survive. */
   #failed(log: LocalLog, thrown: unknown): void {
     const isOpen = this.#open.has(log.id);
-    if (isOpen && this.#closeIfCorrupt(log, thrown)) return;
+    if (isOpen && this.#closeIfCorrupt(log.context.logRef, thrown)) return;
     // If the log is open, the error halts the node. If the log was deleted, or shut down as
     // corrupt, the error is ignored, because work in progress is expected to find the files closed
     // or gone. But a disk failure halts the node even if the log was shut down as corrupt.
@@ -460,17 +447,17 @@ export class NamedLogs {
    * other nodes, this looks like a crash of this replica.
    * @returns whether the log is closed afterwards
    */
-  #closeIfCorrupt({ id, name }: NamedLog, thrown: unknown): boolean {
+  #closeIfCorrupt(logRef: NamedLog, thrown: unknown): boolean {
+    const { id } = logRef;
     const reason = corruptionIn(thrown);
     if (reason === undefined) return false;
     if (this.#stopped || this.#closed.has(id)) return true;
 
     const { clock, trace, transport } = this.#host.deps;
     const open = this.#open.get(id);
-    const logRef = { id, name };
     const tracer =
       open?.log.context.tracer ?? new Tracer(this.#defaultLog.nodeId, clock, trace, false, logRef);
-    const log = new ClosedLog(this.#namedOf(id, name), this.#defaultLog, tracer, reason);
+    const log = new ClosedLog(logRef, this.#defaultLog, tracer, reason);
 
     this.#open.delete(id);
     this.#sorted = undefined;
@@ -480,7 +467,6 @@ export class NamedLogs {
 
     const channel = transport.openLog(id, log.peerHandler);
     this.#closed.set(id, { log, channel, filesClosed: this.#closeFiles(id, open?.log) });
-    this.#byName = undefined;
 
     tracer.trace("log.closed", { kind: asFatal(thrown).kind, reason });
     return true;
@@ -504,10 +490,11 @@ export class NamedLogs {
       this.#sorted = undefined;
       this.#closed.delete(id);
       this.#inJournal.delete(id);
+      this.#names.remove(id);
     }
 
     for (const { channel, log } of [...closing, ...closed]) {
-      log.delete(deletedLog(log.name));
+      log.delete(deletedLog(topicOf(log.name)));
       channel.close();
     }
     await Promise.all(closing.map(({ log }) => log.close()));
@@ -567,7 +554,8 @@ export class NamedLogs {
     } catch (thrown) {
       const named = this.find(id) ?? findLog(this.#catalogue.logs, id);
       const name = named?.name ?? (await this.#directories.nameOf(id)) ?? id;
-      if (!this.#closeIfCorrupt({ id, name }, thrown)) throw asFatal(thrown, name);
+      const logRef = this.#names.add({ id, name });
+      if (!this.#closeIfCorrupt(logRef, thrown)) throw asFatal(thrown, logRef.name);
     }
   }
 
@@ -576,7 +564,7 @@ export class NamedLogs {
     const directory = await this.#directories.open(id, founding);
     if (this.#stopped) return directory.close();
 
-    const { name, preferred } = directory.log;
+    const { cipherId, name, preferred } = directory.log;
     const { cluster } = directory.identity.current;
     const settings = settingsOf(directory.log.settings);
     if (cluster === undefined || typeof settings === "string") {
@@ -587,7 +575,7 @@ export class NamedLogs {
     const { bootId } = this.#defaultLog.validation.ours();
     let channel: LogChannel | undefined;
     const log: LocalLog = new LocalLog(this.#host, {
-      logRef: this.#namedOf(id, name, directory.log.cipherId),
+      logRef: this.#names.add({ id, name, cipherId }),
       directory,
       registry: new NodeMetrics(),
       options: { ...options, dataDirectory: directory.path, settings, voterAddresses: undefined },
@@ -610,7 +598,6 @@ export class NamedLogs {
 
     this.#open.set(id, { log, channel });
     this.#sorted = undefined;
-    this.#byName = undefined;
     log.onChange(() => this.#wakeWaiters(id));
 
     const founders = cluster.voters.map(({ nodeId }) => nodeId).join(", ");
@@ -620,27 +607,12 @@ export class NamedLogs {
     if (isNew) log.context.tracer.trace("log.created", { founders });
 
     log.context.members.joined(cluster, preferred);
-    log.wait(`recovering the log ${name}`);
+    log.wait(`recovering the log ${log.name}`);
     const replica = await log.start();
     replica?.onStateChange(() => this.#wakeWaiters(id));
     if (this.#isDiskLow) replica?.diskSpaceChanged(true);
     if (replica !== undefined) this.#announceSoon(log);
     log.changed();
-  }
-
-  /**
-   * Returns the log's id with a name that follows the catalogue. A rescue may add the id to a name,
-   * and a node that joins later may create the log before it has the entry with the new name.
-   */
-  #namedOf(id: LogId, first: string, cipherId?: LogId): NamedLog {
-    const now = () => findLog(this.#catalogue.logs, id)?.name ?? first;
-    return {
-      id,
-      ...cipherOf({ cipherId }),
-      get name() {
-        return first.endsWith(`.${id}`) ? first : now();
-      },
-    };
   }
 
   /** Returns the keys of the default log, but none while its last key may be an old one. */

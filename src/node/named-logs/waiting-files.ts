@@ -1,5 +1,6 @@
 import { sequenceOf } from "../../common/log-id.ts";
 import type { Cancel } from "../../common/platform.ts";
+import { topicOf } from "../../common/topics.ts";
 import { join, LOGS_DIRECTORY } from "../../storage/disk/layout.ts";
 import type { DirectorySpace } from "../../storage/disk/reserve.ts";
 import type { NamedDirectories } from "../../storage/named-directories.ts";
@@ -165,7 +166,7 @@ export class WaitingFiles {
 
     const isLow = !(await this.#space.hasRoomFor(0));
     const erasures = this.#erasures();
-    const taken = this.#catalogue?.logs.map(({ name }) => keyPrefixOf(name)) ?? [];
+    const taken = this.#catalogue?.logs.map(({ name }) => keyPrefixOf(topicOf(name))) ?? [];
     const isUseless = (key: string): boolean =>
       isLow ||
       this.#idleMs(key) >= UNCLAIMED_MS ||

@@ -1,5 +1,5 @@
 import { LogIndex, type NodeId, Term } from "../../common/brand.ts";
-import { withExactLogs, withLogFlag } from "../../common/log-hints.ts";
+import { withLogFlag } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogRef } from "../../common/log-id.ts";
 import type { Membership } from "../../common/membership.ts";
 import type { Clock } from "../../common/platform.ts";
@@ -26,14 +26,12 @@ export class Tracer {
   readonly #sink: (event: TraceEvent) => void;
   /** Whether events for every group of entries are traced, not only state changes. */
   readonly detailed: boolean;
-  readonly #log: Pick<TraceEvent, "log" | "logId"> | undefined;
+  readonly #log: LogRef | undefined;
   readonly #events: EventRing<TraceEvent>;
   /** The recordings of messages, with and without heartbeats. All watchers share these two. */
   readonly #recorders = new Map<boolean, MessageRecorder>();
   /** Whether somebody watches the Raft messages. */
   isWatched = false;
-  /** Returns the named logs, from which a suggested command learns the partitions of its log. */
-  namedLogs: () => readonly LogRef[] = () => [];
   /** The current term, which is included in every event. */
   term = Term(0);
 
@@ -46,7 +44,7 @@ export class Tracer {
     size = RECORDED_EVENTS,
   ) {
     // The events of the default log do not name their log.
-    this.#log = isDefaultLog(log) ? undefined : { log: log.name, logId: log.id };
+    this.#log = isDefaultLog(log) ? undefined : log;
     this.#events = new EventRing(size);
     this.detailed = detailed;
     this.#node = node;
@@ -80,15 +78,15 @@ export class Tracer {
    */
   #record(event: TraceEventName, facts: TraceFacts, privateFacts?: TraceFacts): void {
     const time = this.#clock.nowMs();
+    const named = this.#log && { log: this.#log.name, logId: this.#log.id };
     const traced = {
       seq: this.#events.lastSeq + 1,
       node: this.#node,
       time,
       term: this.term,
       event,
-      facts:
-        this.#log === undefined ? facts : withLogOption(facts, this.#log.log, this.namedLogs()),
-      ...this.#log,
+      facts: named === undefined ? facts : withLogOption(facts, named.log),
+      ...named,
     };
 
     this.#events.add(traced);
@@ -128,14 +126,10 @@ export class Tracer {
  * Adds the log's name to every command that the facts suggest, so that the command does not act on
  * the default log.
  */
-function withLogOption(
-  facts: TraceFacts,
-  log: string | undefined,
-  logs: readonly LogRef[],
-): TraceFacts {
+function withLogOption(facts: TraceFacts, log: string): TraceFacts {
   const named = { ...facts };
   for (const [key, fact] of Object.entries(facts)) {
-    if (typeof fact === "string") named[key] = withExactLogs(withLogFlag(fact, log), logs);
+    if (typeof fact === "string") named[key] = withLogFlag(fact, log);
   }
   return named;
 }

@@ -11,7 +11,6 @@ import {
 } from "../../common/errors.ts";
 import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout, withLogFlag } from "../../common/log-hints.ts";
-import { exactName } from "../../common/partition-name.ts";
 import {
   checkLogName,
   DEFAULT_LOG,
@@ -464,7 +463,7 @@ export class HttpRecords {
     if (response.headersSent || response.destroyed) return void response.destroy();
 
     const partition = topic?.culprit;
-    const name = partition === undefined ? log : exactName(partition.name);
+    const name = partition?.name ?? log;
     const named = log !== DEFAULT_LOG_NAME && isLogName(log) ? name : undefined;
     const shown = errorAbout(named, error);
     const { code, outcome, retryable, hint = HINTS[code] } = shown;

@@ -1,6 +1,7 @@
 import { invalid, type LogError } from "../../common/errors.ts";
 import type { LogRef } from "../../common/log-id.ts";
-import { exactName, partitionName, partitionOf } from "../../common/partition-name.ts";
+import { partitionName, partitionOf, type TopicName } from "../../common/partition-name.ts";
+import { topicOf } from "../../common/topics.ts";
 import type { CatalogueConsistency } from "../../node/node-api.ts";
 import type { ServiceContext } from "../context.ts";
 import { knownPartitions } from "../logs.ts";
@@ -31,8 +32,8 @@ export class HttpTopic {
     this.#partitions = [numbered(context.log)];
   }
 
-  get name(): string {
-    return this.context.log.name;
+  get name(): TopicName {
+    return topicOf(this.context.log.name);
   }
 
   /** The partitions in the order of their numbers, as {@link lookUp} has last found them. */
@@ -57,10 +58,10 @@ export class HttpTopic {
     if (!this.isWhole) return;
     const { log, node } = this.context;
     const listed = await node.catalogue.list(consistency);
-    const next = partitionName(log.name, this.#partitions.length);
+    const next = partitionName(this.name, this.#partitions.length);
     if (node.named(next) === undefined && !listed.some(({ name }) => name === next)) return;
 
-    const all = await knownPartitions(node, log.name);
+    const all = await knownPartitions(node, this.name);
     // Otherwise these are the partitions of a later topic with the same name.
     const isSame = all[0]?.id === log.id;
     if (isSame && all.length > this.#partitions.length) this.#partitions = all.map(numbered);
@@ -90,7 +91,7 @@ export class HttpTopic {
     const last = partitionName(name, partitions.length - 1);
     return invalid(
       `${parameter} needs a partition, because each has its own offsets`,
-      `name one in the path, from ${exactName(name)} to ${last}; or ${otherWay}`,
+      `name one in the path, from ${partitionName(name, 0)} to ${last}; or ${otherWay}`,
     );
   }
 }

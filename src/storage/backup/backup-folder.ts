@@ -9,11 +9,16 @@ import {
   DEFAULT_LOG_NAME,
   isDefaultLog,
   isLogId,
-  isLogName,
   type NamedLog,
 } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
 import { MAX_CHECKPOINT_BYTES } from "../../common/limits.ts";
+import {
+  isStoredLogName,
+  type StoredName,
+  storedName,
+  withPartitionNames,
+} from "../../common/stored-name.ts";
 import { groupByKey, versionForLogs } from "../../common/topics.ts";
 import { isCompactedName, manifestIndex } from "../compaction/manifest.ts";
 import { type File, type FileSystem, ioError, withFile } from "../disk/file-system.ts";
@@ -260,7 +265,12 @@ export async function writeBackup(
 ): Promise<void> {
   await fileSystem.syncDirectory(join(folder, FILES));
 
-  const body = { version: versionOf(backup), ...backup };
+  const { logs, missing } = backup;
+  const stored = {
+    ...(logs && { logs: logs.map(withStoredName) }),
+    ...(missing && { missing: missing.map(withStoredName) }),
+  };
+  const body = { version: versionOf(backup), ...backup, ...stored };
   const text = `${JSON.stringify({ sha256: shaOf(body), backup: body }, undefined, 1)}\n`;
   if (Buffer.byteLength(text) > MAX_CHECKPOINT_BYTES) {
     const advice = "delete old segments, and raise segment.bytes";
@@ -272,6 +282,10 @@ export async function writeBackup(
   await replaceFile(fileSystem, path, `${path}${UNFINISHED}`, (file) =>
     file.write([Buffer.from(text)], 0),
   );
+}
+
+function withStoredName(log: NamedLog): object {
+  return { ...log, name: storedName(log.name) };
 }
 
 /** Returns the oldest format version that can hold the backup. */
@@ -379,26 +393,34 @@ function decodeBackup(bytes: Uint8Array): Backup | string {
 
   const named = namedLogsIn(logs);
   if (typeof named === "string") return named;
-  if (version !== VERSION_INCOMPLETE && missing === undefined) return { ...found, logs: named };
+  if (version !== VERSION_INCOMPLETE && missing === undefined) {
+    return { ...found, logs: withPartitionNames(named) };
+  }
   if (!Array.isArray(missing) || !missing.every(isMissingLog)) return "a log has no id or no name";
-  return { ...found, logs: named, missing };
+  return {
+    ...found,
+    logs: withPartitionNames(named, missing),
+    missing: withPartitionNames(missing, named),
+  };
 }
 
-function isMissingLog(value: unknown): value is MissingLog {
+type StoredLog = Omit<NamedLog, "name"> & { readonly name: StoredName };
+
+function isMissingLog(value: unknown): value is StoredLog & Pick<MissingLog, "why"> {
   if (!isPlainObject(value)) return false;
   const { id, name, why } = value;
   return (
     isText(why) &&
-    (id === DEFAULT_LOG.id ? name === DEFAULT_LOG_NAME : isLogId(id) && isLogName(name))
+    (id === DEFAULT_LOG.id ? name === DEFAULT_LOG_NAME : isLogId(id) && isStoredLogName(name))
   );
 }
 
-function namedLogsIn(value: unknown): readonly (BackupLog & NamedLog)[] | string {
+function namedLogsIn(value: unknown): readonly (BackupLog & StoredLog)[] | string {
   if (!Array.isArray(value) || !value.every(isPlainObject)) return "its logs are missing";
-  const logs: (BackupLog & NamedLog)[] = [];
+  const logs: (BackupLog & StoredLog)[] = [];
   for (const fields of value) {
     const { cipherId, id, name } = fields;
-    if (!isLogId(id) || !isLogName(name)) return "a log has no id or no name";
+    if (!isLogId(id) || !isStoredLogName(name)) return "a log has no id or no name";
     if (cipherId !== undefined && !isLogId(cipherId)) return "a log has an invalid cipherId";
     const log = logIn(fields);
     if (typeof log === "string") return log;

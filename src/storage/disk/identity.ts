@@ -1,7 +1,8 @@
 import { crc32 } from "node:zlib";
 import type { FatalError } from "../../common/errors.ts";
-import { cipherOf, isLogId, isLogName } from "../../common/log-id.ts";
+import { cipherOf, isLogId } from "../../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../../common/json-fields.ts";
+import { isStoredLogName } from "../../common/stored-name.ts";
 import { CorruptionError, START_EMPTY } from "./corruption.ts";
 import type { ClusterIdentity, DiskIdentity, NamedIdentity, Voter } from "../types.ts";
 import type { FileSystem } from "./file-system.ts";
@@ -52,7 +53,7 @@ export const IDENTITY_FORMAT: RecordFormat<DiskIdentity> = {
 
 function decodeNamed(fields: JsonFields): NamedIdentity | undefined {
   const { cipherId, id, name, originIndex, preferred, settings } = fields;
-  if (!isLogId(id) || !isLogName(name) || !isPlainObject(settings)) return undefined;
+  if (!isLogId(id) || !isStoredLogName(name) || !isPlainObject(settings)) return undefined;
   if (!Array.isArray(preferred) || !preferred.every(isText)) return undefined;
   if (cipherId !== undefined && !isLogId(cipherId)) return undefined;
   if (originIndex !== undefined && !isCount(originIndex)) return undefined;

@@ -1,5 +1,6 @@
 import { type NodeId, Term } from "../../common/brand.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { exactName, type PartitionName } from "../../common/partition-name.ts";
 import { TRACE_EVENT_NAMES, type TraceEvent, type TraceEventName } from "../../common/trace.ts";
 import { parseObject } from "../sim/campaign/trace-file.ts";
 import { LEADERSHIP_ENDS } from "../sim/checkers/leaders.ts";
@@ -25,7 +26,9 @@ const COMMON_FIELDS: ReadonlySet<string> = new Set([
 /** Collects the trace of real nodes from their JSON output, and tracks the current leaders. */
 export class NodeTrace {
   readonly #events: TraceEvent[] = [];
-  /** For the name of each log, the nodes that claim to lead it, with their terms. */
+  /** The newest name of each log. The maps have keys that an extension does not change. */
+  readonly #names = new Map<PartitionName, string>();
+  /** For each log, the nodes that claim to lead it, with their terms. */
   readonly #leaderTerms = new Map<string, Map<NodeId, number>>();
 
   /** Adds a line of the log of `nodeId`. Lines that are not trace events are ignored. */
@@ -34,7 +37,8 @@ export class NodeTrace {
     if (event === undefined) return;
     this.#events.push(event);
     const { log = DEFAULT_LOG_NAME } = event;
-    const terms = this.#leaderTerms.getOrInsertComputed(log, () => new Map());
+    this.#names.set(exactName(log), log);
+    const terms = this.#leaderTerms.getOrInsertComputed(exactName(log), () => new Map());
     if (event.event === "leader.ready") terms.set(nodeId, event.term);
     else if (LEADERSHIP_ENDS.has(event.event)) terms.delete(nodeId);
   }
@@ -51,13 +55,13 @@ export class NodeTrace {
 
   /** Returns the nodes that claim to lead the log, beginning with the newest term. */
   leadersOf(log: string): readonly NodeId[] {
-    const terms = [...(this.#leaderTerms.get(log) ?? [])];
+    const terms = [...(this.#leaderTerms.get(exactName(log)) ?? [])];
     return terms.sort(([, a], [, b]) => b - a).map(([nodeId]) => nodeId);
   }
 
   /** The names of the logs that the nodes have mentioned. */
   get logs(): readonly string[] {
-    return [...this.#leaderTerms.keys()];
+    return [...this.#names.values()];
   }
 
   /** All events, sorted by time. The events of one node keep the order of its output. */

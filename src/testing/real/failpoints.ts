@@ -1,8 +1,8 @@
 import type { ProcessCluster } from "../chaos/process-cluster.ts";
 import { assert } from "../../common/assert.ts";
 import { LogError } from "../../common/errors.ts";
-import { coversLog, type FailpointAction, type FailpointHit } from "../../common/failpoints.ts";
-import { storedName } from "../../common/partition-name.ts";
+import type { FailpointAction, FailpointHit } from "../../common/failpoints.ts";
+import { coversLog } from "../../common/partition-name.ts";
 import { systemScheduler } from "../../common/system-platform.ts";
 import { checkLogExists, Failpoints } from "../failpoints.ts";
 
@@ -17,7 +17,7 @@ const LOOKUP_MS = 5000;
 export async function requireLog(own: ProcessCluster, log: string): Promise<void> {
   if (own.seenLogs.some((name) => coversLog(log, name))) return;
   try {
-    await own.waitForLeader(storedName(log), LOOKUP_MS);
+    await own.waitForLeader(log, LOOKUP_MS);
   } catch (thrown) {
     if (LogError.from(thrown).code === "LOG_NOT_FOUND") checkLogExists(log, own.seenLogs);
   }

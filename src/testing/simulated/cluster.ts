@@ -1,4 +1,5 @@
 import { types } from "node:util";
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import { usageChecks } from "../../client/client-warnings.ts";
 import type { ConditionOptions } from "../../client/producer/conditions.ts";
 import { refuseOtherLog } from "../../client/log-option.ts";
@@ -11,7 +12,7 @@ import {
 import { invalid, LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { MomentName } from "../../common/failpoints.ts";
-import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import { isSamePartition, namesOnePartition } from "../../common/partition-name.ts";
 import type { Cancel, Random } from "../../common/platform.ts";
 import type { LogSettings } from "../../common/log-settings.ts";
 import { type Client, CLIENT_SETTINGS, type ClientSettings } from "../../client/log-client.ts";
@@ -324,8 +325,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     input: AppendInput | string | Uint8Array,
     options?: TestLogOptions & ConditionOptions,
   ): Promise<AppendAck> {
-    const { log: stored, ...call } = withLog(options);
-    const log = options?.log ?? stored;
+    const { log, ...call } = withLog(options);
     const isKnown = this.#producers.has(log);
     const producer = this.#producerOf(log);
 
@@ -368,7 +368,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
     const { hosts } = this.#simulation;
     const leads = (host: SimHost): boolean => {
       const logs = host.process.alive ? (host.node?.logs() ?? []) : [];
-      const found = logs.find(({ name }) => name === log);
+      const found = logs.find(({ name }) => isSamePartition(name, log));
       return found?.status().raft?.role === "leader";
     };
 
@@ -377,7 +377,7 @@ export class TestCluster<Machine extends AnyStateMachine = StateMachine> impleme
       this.#askAny(hosts, timeoutMs, async (host) => {
         // For a named log, ask followers too: any node can report that the log does not exist.
         if (leads(host) || log !== DEFAULT_LOG_NAME) {
-          await this.#at(host, (client) => client.log(exactName(log)).offsets(ONE_ATTEMPT));
+          await this.#at(host, (client) => partitionHandle(client, log).offsets(ONE_ATTEMPT));
         }
         if (leads(host)) return host.nodeId;
         throw new LogError("NOT_LEADER", `${host.nodeId} does not lead`);

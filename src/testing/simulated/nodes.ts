@@ -1,6 +1,7 @@
 import { bugIn } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import type { FailpointRule, FailpointHit, MomentName } from "../../common/failpoints.ts";
+import { isSamePartition } from "../../common/partition-name.ts";
 import type { DiskFault } from "../chaos/disk-switch.ts";
 import { type SimHost, SimProcess } from "../sim/cluster/host.ts";
 import type { Simulation } from "../sim/cluster/simulation.ts";
@@ -83,7 +84,7 @@ export class TestNodes implements NamedNodes {
 
   leaderOf(log: string): string | undefined {
     const termOf = ({ node, process }: SimHost): number => {
-      const copy = node?.logs().find(({ name }) => name === log);
+      const copy = node?.logs().find(({ name }) => isSamePartition(name, log));
       const { raft } = copy?.status() ?? {};
       return raft?.role === "leader" && !process.isFrozen ? raft.currentTerm : 0;
     };

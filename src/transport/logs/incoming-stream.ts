@@ -141,7 +141,7 @@ export class IncomingStream<Item extends Packed> implements LogStreamListener {
   }
 
   #follow(logId: LogId, handler: LogPeerHandler): Followed {
-    const followed = { heardMs: 0, spans: this.#context.newSpans?.(handler.logName) };
+    const followed = { heardMs: 0, spans: this.#context.newSpans?.(handler.logName?.()) };
     this.#followed.set(logId, followed);
     handler.streamOpened(this.#peer);
     return followed;

@@ -1,7 +1,6 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import { isSamePartition } from "../../common/partition-name.ts";
 import type { LogSummary } from "../../common/scene/scene.ts";
-import { topicOf } from "../../common/topics.ts";
 import { addressOf, type WideViewName } from "./address.ts";
 import type { Viewer } from "./viewer.ts";
 
@@ -14,11 +13,8 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
 
   const isLive = shown.source === "live";
   const { log: chosen = DEFAULT_LOG_NAME } = shown;
-  // These topics have several partitions. The menu lists their partition 0 as `orders@0` and not as
-  // `orders`, because the page shows one partition at a time.
-  const divided = new Set(
-    logs.filter(({ name }) => namesOnePartition(name)).map(({ name }) => topicOf(name)),
-  );
+  // An address may have the bare name of a topic, or be from before an extension.
+  const isChosen = ({ name }: LogSummary): boolean => isSamePartition(name, chosen);
 
   // The overview is about all logs, so it would not show that another one was chosen.
   const show = (name: string): void =>
@@ -30,10 +26,10 @@ export function LogChoice({ viewer }: { readonly viewer: Viewer }) {
     <label class="log-choice">
       Log{" "}
       <select onChange={({ currentTarget }) => show(currentTarget.value)}>
-        {!logs.some(({ name }) => name === chosen) && <option selected>{chosen}</option>}
+        {!logs.some(isChosen) && <option selected>{chosen}</option>}
         {logs.map((log) => (
-          <option key={log.name} value={log.name} selected={log.name === chosen}>
-            {shortened(divided.has(log.name) ? exactName(log.name) : log.name)}
+          <option key={log.name} value={log.name} selected={isChosen(log)}>
+            {shortened(log.name)}
             {isLive && `: ${stateOf(log)}`}
           </option>
         ))}

@@ -154,7 +154,7 @@ describe("the directories of a rescue", () => {
     const { best, gaps, retention } = await rescued(disk, ["n1", "n2"]);
     await startFrom(cluster, disk, best.nodeId);
     await cluster.simulation.runFor(30_000);
-    expect(await cluster.contents()).toEqual({ t: losesFirst ? 0 : 1, "t@1": 1, "t@2": 1 });
+    expect(await cluster.contents()).toEqual({ "t@0": losesFirst ? 0 : 1, "t@1": 1, "t@2": 1 });
     expect(gaps).toEqual([expect.stringContaining("the partitions of t differ")]);
     expect(retention).toEqual([expect.stringContaining("deletes the old records of t")]);
   });

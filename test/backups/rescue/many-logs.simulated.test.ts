@@ -336,10 +336,10 @@ describe("a rescue of a topic with partitions", () => {
     const disk = stopped(cluster);
     lose(disk, logs[0], "identity");
     const plan = await rescued(cluster, disk);
-    expect([plan.lost, plan.stopped.length]).toMatchObject([[{ name: "t", isEmptied: true }], 1]);
+    expect([plan.lost, plan.stopped.length]).toMatchObject([[{ name: "t@0", isEmptied: true }], 1]);
     await cluster.join("n2");
     await cluster.on(logs[0]).fill(1);
-    expect(await cluster.contents()).toEqual({ t: 1, "t@1": 2 });
+    expect(await cluster.contents()).toEqual({ "t@0": 1, "t@1": 2 });
     expect((await cluster.settingsOf(logs[0])).current()?.retentionMs).toBe(7_200_000);
   });
 
@@ -383,10 +383,10 @@ describe("a rescue of a topic with partitions", () => {
 
     const old = `t.${older.id}`;
     expect(await cluster.contents()).toEqual({
-      [old]: 1,
+      [`${old}@0`]: 1,
       [`${old}@1`]: 2,
       [`${old}@2`]: 3,
-      t: 0,
+      "t@0": 0,
       "t@1": 5,
     });
   });

@@ -649,7 +649,7 @@ describe("a restore from several backups", () => {
     const wallMs = to.timestamp + 100_000;
     const { cluster } = await restoredFromAll(disk.fork(), { to });
     await cluster.simulation.runFor(200_000);
-    expect(await cluster.contents()).toEqual({ t: 3, "t@1": 0 });
+    expect(await cluster.contents()).toEqual({ "t@0": 3, "t@1": 0 });
     const { notes } = await restore(disk.mount(), backup, {
       to: { offset: Offset(2) },
       log: "t",
@@ -1036,10 +1036,12 @@ describe("a backup of a topic with partitions", () => {
         '"version": 4',
       );
     }
-    expect((await listBackups(disk.mount(), FOLDER)).backups).toEqual(written);
+    const [partial, whole] = (await listBackups(disk.mount(), FOLDER)).backups;
+    expect(partial).toEqual({ ...written[0], logs: [{ ...written[0]?.logs?.[0], name }] });
+    expect(whole).toEqual(written[1]);
     const { cluster } = await restored(disk, written[1] as Backup);
     expect(lines(await verify(disk, "n1"))).toEqual([]);
-    expect(await cluster.contents()).toEqual({ [name]: 1, [`${name}@1`]: 2 });
+    expect(await cluster.contents()).toEqual({ [`${name}@0`]: 1, [`${name}@1`]: 2 });
   });
 
   it("has no partition of a topic that is deleted meanwhile", async () => {
@@ -1061,7 +1063,7 @@ describe("a backup of a topic with partitions", () => {
     expect([leftOut, logs.map(({ missing }) => missing.length)]).toEqual([[], [0, 1, 0, 1]]);
     expect(logs[1]?.corruption).toContain("broken");
     await cluster.join("n4");
-    expect(await cluster.contents()).toEqual({ t: 0, "t@1": 2, "t@2": 0 });
+    expect(await cluster.contents()).toEqual({ "t@0": 0, "t@1": 2, "t@2": 0 });
     expect((await cluster.settingsOf(first)).current()?.retentionMs).toBe(9 * HOUR);
   });
 
@@ -1104,7 +1106,7 @@ describe("a backup of a topic with partitions", () => {
     await old.retain(logs, 9 * HOUR);
     const options = { log: "t", to: { offset: Offset(1) } };
     const { cluster } = await restored(disk, await backUpAll(old, disk), options);
-    expect(await cluster.contents()).toEqual({ t: 1, "t@1": 3 });
+    expect(await cluster.contents()).toEqual({ "t@0": 1, "t@1": 3 });
     expect((await cluster.settingsOf(logs[0])).current()?.retentionMs).toBe(9 * HOUR);
   });
 
@@ -1121,7 +1123,7 @@ describe("a backup of a topic with partitions", () => {
 
     const backup = { ...(await backUpAll(old, disk)), clusterVersion: CLUSTER_VERSION };
     const { cluster } = await restored(disk, backup, { to });
-    expect(await cluster.contents()).toEqual({ t: 1, "t@1": 0 });
+    expect(await cluster.contents()).toEqual({ "t@0": 1, "t@1": 0 });
     expect((await groups(cluster)).addedPartitions("g").size).toBe(1);
   });
 
@@ -1142,7 +1144,7 @@ describe("a backup of a topic with partitions", () => {
       await old.topic("t", [4, 4, 4, 4]);
       const backups = [earlier, await backUpAll(old, disk)];
       const { cluster, leftOut } = await restored(disk, earlier, { backups, to, log });
-      expect(await cluster.contents()).toEqual({ t: 1, "t@1": 2, "t@2": 0 });
+      expect(await cluster.contents()).toEqual({ "t@0": 1, "t@1": 2, "t@2": 0 });
       expect(leftOut).toHaveLength(4);
     },
   );

@@ -138,7 +138,7 @@ describe("logs that are created at the same time", () => {
       "e",
     ]);
     const names = defaultLog.replica().state.catalogue.logs.map(({ name }) => name);
-    expect(names).toEqual(["taken", "a", "b", "b@1", "d", "e"]);
+    expect(names).toEqual(["taken", "a", "b@0", "b@1", "d", "e"]);
     expect(lastIndex() - before).toBeLessThanOrEqual(3);
   });
 });

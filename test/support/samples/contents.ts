@@ -1,6 +1,6 @@
 // Reads all that a cluster stores. The same code runs with the client of every release.
-import { storedName } from "../../../src/common/partition-name.ts";
 import * as present from "../../../src/index.ts";
+import { storedName } from "../../../src/common/stored-name.ts";
 import type { Client, Log } from "../../../src/index.ts";
 import type { Library } from "../previous-release.ts";
 import { has, type Release } from "./releases.ts";

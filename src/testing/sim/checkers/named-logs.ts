@@ -1,5 +1,6 @@
 import type { NodeId } from "../../../common/brand.ts";
 import { DEFAULT_LOG_NAME, type LogId, type NamedLog } from "../../../common/log-id.ts";
+import { isSamePartition } from "../../../common/partition-name.ts";
 import type {
   HeldLogs,
   NamedLogRecord,
@@ -75,7 +76,9 @@ function checkRequests({ changes, logs }: NamedLogsRecord, found: Findings): voi
   for (const log of logs) {
     const { deletedMs } = log;
     // A request that is repeated after its first log was deleted creates a second one.
-    const isAsked = possible.some(({ kind, name }) => kind === "create" && name === log.name);
+    const isAsked = possible.some(
+      ({ kind, name }) => kind === "create" && isSamePartition(name, log.name),
+    );
     if (!isAsked) found.add(`${titleOf(log)} exists, and no request can have created it`);
 
     if (deletedMs === undefined) continue;

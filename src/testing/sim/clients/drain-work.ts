@@ -1,9 +1,8 @@
+import { partitionHandle } from "../../../client/topics/partition-handle.ts";
 import type { Admin } from "../../../client/admin/admin.ts";
 import type { Job } from "../../../client/queues/job.ts";
 import type { Log } from "../../../client/log.ts";
 import { LogError } from "../../../common/errors.ts";
-import { isDefaultLog } from "../../../common/log-id.ts";
-import { exactName } from "../../../common/partition-name.ts";
 import type { QueueInfo } from "../../../wire/answers/queue-info.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { Fault } from "../observations/history.ts";
@@ -97,7 +96,7 @@ export class DrainWorkers {
     const host = new ClientProcess(simulation, simulation.fork());
     try {
       const client = await host.connect({ endpoints: simulation.members.map((one) => one.nodeId) });
-      await main(isDefaultLog(log) ? client : client.log(exactName(log.name)), host);
+      await main(partitionHandle(client, log.name), host);
     } catch (thrown) {
       const { code, message } = LogError.from(thrown);
       this.#errors.push(`${code}: ${message}`);

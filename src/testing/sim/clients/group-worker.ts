@@ -1,4 +1,5 @@
 import { LogError } from "../../../common/errors.ts";
+import { topicOf } from "../../../common/topics.ts";
 import type { Log } from "../../../client/log.ts";
 import type { LogRecord } from "../../../client/record.ts";
 import type { GroupWork } from "../observations/programs-record.ts";
@@ -79,7 +80,7 @@ export class TopicWorker extends GroupWorker {
   }
 
   protected override logOf({ client }: Run): Log {
-    return client.log(this.operations.log.name);
+    return client.log(topicOf(this.operations.log.name));
   }
 
   protected override operationsOf({ partition }: LogRecord): Operations {

@@ -4,6 +4,7 @@ import type { Producer } from "../../../client/producer/producer.ts";
 import { type ErrorCode, LogError } from "../../../common/errors.ts";
 import { isDefaultLog } from "../../../common/log-id.ts";
 import { randomInteger } from "../../../common/platform.ts";
+import { topicOf } from "../../../common/topics.ts";
 import type { HistoryRead } from "../observations/programs-record.ts";
 import { type DrawnBatch, nameOfRead, batchFor } from "./batch.ts";
 import { Program, type Run } from "./program.ts";
@@ -90,7 +91,7 @@ export class IndexSwitch extends Program {
   protected async main({ client, host }: Run): Promise<void> {
     // The handle of the run names one partition, but settings belong to the whole topic.
     const { id, name } = this.operations.log;
-    const log = isDefaultLog({ id }) ? client : client.log(name, { id });
+    const log = isDefaultLog({ id }) ? client : client.log(topicOf(name), { id });
 
     for (;;) {
       await host.sleep(randomInteger(this.random, 500, 5000));

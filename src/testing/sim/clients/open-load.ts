@@ -1,7 +1,7 @@
+import { partitionHandle } from "../../../client/topics/partition-handle.ts";
 import type { Log } from "../../../client/log.ts";
 import type { Producer } from "../../../client/producer/producer.ts";
 import { LogError } from "../../../common/errors.ts";
-import { exactName } from "../../../common/partition-name.ts";
 import { randomInteger } from "../../../common/platform.ts";
 import type { OverloadKind, LoadCall } from "../observations/overload-record.ts";
 import { drawBatch } from "./batch.ts";
@@ -76,7 +76,7 @@ export class OpenLoad {
 
   #targetsOf({ client }: SteadyRun): readonly Target[] {
     return this.#plan.logs.map((operations) => {
-      const log = client.log(exactName(operations.log.name));
+      const log = partitionHandle(client, operations.log.name);
       return { operations, log, producer: log.producer() };
     });
   }

@@ -1,8 +1,8 @@
+import { partitionHandle } from "../../../client/topics/partition-handle.ts";
 import type { Client } from "../../../client/log-client.ts";
 import type { Log } from "../../../client/log.ts";
 import { type ErrorCode, LogError } from "../../../common/errors.ts";
 import { DEFAULT_LOG, isDefaultLog } from "../../../common/log-id.ts";
-import { exactName } from "../../../common/partition-name.ts";
 import { randomInteger } from "../../../common/platform.ts";
 import type { ClientProcess } from "../calls/client-process.ts";
 import { ProducerStates } from "./producer-states.ts";
@@ -65,8 +65,8 @@ export abstract class Program extends RestartedProgram {
   async #open(client: Client): Promise<Log | undefined> {
     const { id, name } = this.operations.log;
     if (id === DEFAULT_LOG.id) return client;
-    if (this.random.next() < 0.5) return client.log(exactName(name), { id });
-    const log = client.log(exactName(name));
+    if (this.random.next() < 0.5) return partitionHandle(client, name, id);
+    const log = partitionHandle(client, name);
     await log.offsets();
     return log.id === id ? log : undefined;
   }

@@ -1,7 +1,7 @@
+import { partitionHandle } from "../../../client/topics/partition-handle.ts";
 import { LogError } from "../../../common/errors.ts";
 import { isDefaultLog, type LogId } from "../../../common/log-id.ts";
 import { allowManyListeners } from "../../../common/many-listeners.ts";
-import { exactName } from "../../../common/partition-name.ts";
 import { randomInteger } from "../../../common/platform.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { ClientProgress } from "../observations/progress-record.ts";
@@ -124,9 +124,7 @@ export class SteadyWork {
       const nodes = simulation.members.map(({ nodeId }) => nodeId);
       const last = nodes.splice(0, randomInteger(random, 0, nodes.length - 1));
       const client = await host.connect({ endpoints: [...nodes, ...last] });
-      const log = isDefaultLog(operations.log)
-        ? client
-        : client.log(exactName(operations.log.name));
+      const log = partitionHandle(client, operations.log.name);
       const { signal } = this.#stop;
       await program({ client, log, host, name, operations, random, signal, step });
       await client.close();

@@ -1,5 +1,5 @@
 import { LogError } from "../../../common/errors.ts";
-import { exactName, partitionName } from "../../../common/partition-name.ts";
+import { partitionName } from "../../../common/partition-name.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { SharedTopic, Tenure } from "../observations/programs-record.ts";
@@ -83,7 +83,7 @@ function startMember(
       signal: stop.signal,
       position: async (partition) => {
         tenures.push({ member, partition, fromMs: simulation.time.nowMs });
-        const name = exactName(partitionName(topic, partition));
+        const name = partitionName(topic, partition);
         // Reading the records would cost time, and other members do that during the faults.
         return (await client.log(name).offsets()).highWatermark;
       },

@@ -1,5 +1,5 @@
 import { isDefaultLog, sequenceOf } from "../../../common/log-id.ts";
-import { partitionName, partitionOf } from "../../../common/partition-name.ts";
+import { isSamePartition, partitionName, partitionOf } from "../../../common/partition-name.ts";
 import { type Random, randomInteger, seededRandom } from "../../../common/platform.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
@@ -216,7 +216,9 @@ export class Workload {
 
     const partitionAt = (index: number): Operations => {
       const all = parent.named.values().map((workload) => workload.operations);
-      return all.find(({ log }) => log.name === partitionName(topic, index)) as Operations;
+      return all.find(({ log }) =>
+        isSamePartition(log.name, partitionName(topic, index)),
+      ) as Operations;
     };
     const pause = () => pace.maxPauseMs;
     return [1, 2].map(

@@ -2,6 +2,7 @@ import { LogIndex, type NodeId } from "../../../common/brand.ts";
 import { LogError } from "../../../common/errors.ts";
 import type { FrameBlock } from "../../../common/frame.ts";
 import { DEFAULT_LOG, isDefaultLog, type LogId, type LogRef } from "../../../common/log-id.ts";
+import type { PartitionName } from "../../../common/partition-name.ts";
 import type { TraceEvent } from "../../../common/trace.ts";
 import type { Configuration, Effect, RaftStatus } from "../../../raft/index.ts";
 import type { LogApi } from "../../../node/node-api.ts";
@@ -24,7 +25,8 @@ export interface LogWatcher {
 /** One log of a simulated cluster, as its events and the steps of its cores show it. */
 export class SimLog implements LogRef {
   readonly id: LogId;
-  readonly name: string;
+  /** An extension of the topic changes the name of partition 0. */
+  name: PartitionName;
   /** The path of the log's directory on each host. */
   readonly directory: string;
   readonly watchers: LogWatcher[];

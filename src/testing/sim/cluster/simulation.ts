@@ -3,6 +3,7 @@ import type { FatalError } from "../../../common/errors.ts";
 import { DEFAULT_LOG, type LogId, type LogRef } from "../../../common/log-id.ts";
 import { type Membership, membersOf } from "../../../common/membership.ts";
 import type { FailpointHit } from "../../../common/failpoints.ts";
+import { exactName, type PartitionName } from "../../../common/partition-name.ts";
 import { type Random, randomInteger, seededRandom } from "../../../common/platform.ts";
 import type { TraceEvent, TraceFacts } from "../../../common/trace.ts";
 import { InvariantChecker } from "../checkers/invariants.ts";
@@ -425,7 +426,9 @@ export class Simulation {
   #logOf({ id, name }: LogRef): SimLog {
     if (id === DEFAULT_LOG.id) return this.defaultLog;
     const known = this.namedLogs.get(id);
+    if (known !== undefined && name === exactName(known.name)) known.name = name;
     if (known !== undefined) return known;
+
     const log = new SimLog({ id, name });
     this.namedLogs.set(id, log);
     for (const watcher of this.watchers) watcher.logCreated?.(log);
@@ -521,5 +524,7 @@ export class Simulation {
 
 /** The events of the default log do not name their log. */
 function logOfEvent({ log, logId }: TraceEvent): LogRef {
-  return log === undefined || logId === undefined ? DEFAULT_LOG : { id: logId, name: log };
+  return log === undefined || logId === undefined
+    ? DEFAULT_LOG
+    : { id: logId, name: log as PartitionName };
 }

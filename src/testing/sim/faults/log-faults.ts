@@ -1,4 +1,5 @@
 import { randomInteger } from "../../../common/platform.ts";
+import { topicOf } from "../../../common/topics.ts";
 import { noteChange } from "../clients/log-admin-client.ts";
 import { isLeader } from "../cluster/host.ts";
 import { areDisksIntact, FORGOTTEN_LOG_FAULTS, removeLog } from "./forgetful-disks.ts";
@@ -89,7 +90,7 @@ function recreateWithout(
   }
 
   injection.endProcess(host, random.next() < 0.5 ? "power loss" : "kill");
-  const { id, name } = log;
+  const [id, name] = [log.id, topicOf(log.name)];
   const create = () => noteChange(simulation, { name }, () => catalogue.create(name, {}));
   void noteChange(simulation, { id, name }, () => catalogue.delete(id))
     .then(() =>

@@ -126,7 +126,7 @@ export class TopicAdminClient extends KafkaProgram {
   async #confirmExtension(): Promise<void> {
     const calls = (this.#calls ??= new SingleCalls(this.operations.simulation, DEFAULT_LOG.id));
     const host = calls.anyHost(this.random);
-    const id = host.node?.named(TOPIC)?.id;
+    const id = host.node?.named(partitionName(TOPIC, 0))?.id;
     if (id === undefined) return;
     await calls.call(host, "AddPartitions", { id, partitions: LAST_PARTITIONS, token: "" });
   }

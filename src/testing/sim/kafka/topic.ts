@@ -1,5 +1,5 @@
 import type { MemberIdentity } from "../../../kafka/groups/events.ts";
-import { partitionOf as splitLogName } from "../../../common/partition-name.ts";
+import { isSamePartition, partitionOf as splitLogName } from "../../../common/partition-name.ts";
 import type { Operations } from "../clients/operations.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { emptyKafkaRecord, type KafkaRecord } from "../observations/kafka-record.ts";
@@ -47,12 +47,13 @@ export class KafkaTopic {
    */
   isAmbiguousAt({ node }: SimHost): boolean {
     const { log, simulation } = this.operations;
-    const changes = simulation.catalogueChanges.filter(({ name }) => name === log.name);
+    const isNamesake = ({ name }: { readonly name: string }) => isSamePartition(name, log.name);
+    const changes = simulation.catalogueChanges.filter(isNamesake);
     const deletion = changes.findIndex(({ kind, id }) => kind === "delete" && id === log.id);
     if (deletion >= 0 && changes.findLastIndex(({ kind }) => kind === "create") > deletion) {
       return true;
     }
-    return node?.logs().some(({ id, name }) => name === log.name && id !== log.id) === true;
+    return node?.logs().some((one) => isNamesake(one) && one.id !== log.id) === true;
   }
 }
 

@@ -1,5 +1,4 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
-import { storedName } from "../../../common/partition-name.ts";
 import type { Overview, Problem, QueueRow, Row } from "../../../common/scene/overview.ts";
 import { showLog } from "../log-choice.tsx";
 import { withCode } from "../panel.tsx";
@@ -121,8 +120,8 @@ function Tables({ viewer, overview, filter }: TablesProps) {
   const queues = joinedQueues(overview.queues);
   const logs = joinedLogs(overview.logs, [...groups, ...queues]);
 
-  const show = (name: string): void => showLog(viewer, storedName(name), undefined);
-  const showJobs = ({ id, log }: QueueRow): void => showLog(viewer, storedName(log), "queues", id);
+  const show = (name: string): void => showLog(viewer, name, undefined);
+  const showJobs = ({ id, log }: QueueRow): void => showLog(viewer, log, "queues", id);
 
   const part = filter.trim().toLowerCase();
   const matching = <R extends Row & { readonly log?: string }>(joined: readonly Joined<R>[]) => {

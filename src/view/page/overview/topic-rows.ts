@@ -1,7 +1,6 @@
 // This file merges the overview's rows for the partitions of a topic. The rows arrive with the
 // least healthy partition first. The merged row takes that first row's health, and its place in
 // the list.
-import { exactName } from "../../../common/partition-name.ts";
 import {
   type GroupRow,
   largest,
@@ -95,7 +94,7 @@ function join<R extends RowOfLog>(
 
     // A finding about one partition has that partition's numbers, so it stays in its row.
     const isOfAll = rows.every(({ what }) => what === worst.what);
-    const partitions = withExactLogs(rows)
+    const partitions = rows
       .map((row) => (isOfAll ? { ...row, what: undefined } : row))
       .sort((a, b) => placeOf(a).localeCompare(placeOf(b), "en", { numeric: true }));
     return {
@@ -107,16 +106,6 @@ function join<R extends RowOfLog>(
       partitions,
     };
   });
-}
-
-/** Writes `orders@0` for `orders`, if there are rows for other partitions. */
-function withExactLogs<R extends RowOfLog>(rows: readonly R[]): readonly R[] {
-  if (new Set(rows.map(({ name, log = name }) => log)).size === 1) return rows;
-  return rows.map((row) =>
-    row.log === undefined
-      ? { ...row, name: exactName(row.name) }
-      : { ...row, log: exactName(row.log) },
-  );
 }
 
 function placeOf({ name, log }: RowOfLog): string {

@@ -1,5 +1,4 @@
 // The commands for backups. Only their flags and their choice of a node are left out.
-import { storedName } from "../../../../src/common/partition-name.ts";
 import { FatalError, LogError } from "../../../../src/common/errors.ts";
 import type { LogRef } from "../../../../src/common/log-id.ts";
 import { Scope } from "../../../../src/common/scope.ts";
@@ -35,7 +34,7 @@ export async function backUp(site: Site): Promise<void> {
   const listed = await site.retry("list the logs", () => client.logs.list());
   const { members } = await site.retry("ask for the status", () => client.admin.status());
   const logs = listed.map(({ id, name }) => {
-    const logRef = { id: id ?? "", name: storedName(name) };
+    const logRef = { id: id ?? "", name };
     return { logRef, sources: () => sourcesOf(site, logRef, failing) };
   });
   const { fileSystem, hasFailed } = mountForCommand(site, cluster.backupDisk);

@@ -1,5 +1,6 @@
 // Restores and rescues. The year goes on in the new cluster, with what the command has promised.
 import { DEFAULT_LOG_NAME } from "../../../../src/common/log-id.ts";
+import { isSamePartition } from "../../../../src/common/partition-name.ts";
 import type { LogChoice } from "../../../../src/backups/rescue/log-rescue.ts";
 import { Rescue, type RescuePlan } from "../../../../src/backups/rescue/rescue.ts";
 import { firstOffsetOf } from "../../../../src/backups/restore/best-copy.ts";
@@ -138,15 +139,15 @@ function promisedByRestore(
   // No backup knows of a log that was created after the end of the restored default log.
   for (const { name } of logs[0].endsAtPoint ? wanted.logs : []) {
     demand(
-      [...logs, ...leftOut].some((one) => one.name === name),
+      [...logs, ...leftOut].some((one) => isSamePartition(one.name, name)),
       `the restore does not mention ${name}`,
     );
   }
   return logs.map((planned) => {
     const { contents, isLater, missing, name } = planned;
-    const today = now.logs.find((one) => one.name === name);
+    const today = now.logs.find((one) => isSamePartition(one.name, name));
     demand(today !== undefined, `the restore has the unknown log ${name}`);
-    const then = wanted.logs.find((one) => one.name === name);
+    const then = wanted.logs.find((one) => isSamePartition(one.name, name));
     const log =
       isLater && missing.length > 0
         ? today
@@ -246,7 +247,7 @@ function choicesOf(plan: RescuePlan): readonly (LogChoice & { readonly name: str
  */
 async function trimAgain(site: Site, plan: RescuePlan): Promise<void> {
   for (const { missing, name, remote } of plan.isComplete ? [] : choicesOf(plan)) {
-    const log = site.logs.find((one) => one.name === name);
+    const log = site.logs.find((one) => isSamePartition(one.name, name));
     if (log === undefined || (missing.length === 0 && remote === undefined)) continue;
     await trim(site, log, log.records.find(({ mayBeGone }) => !mayBeGone)?.offset ?? endOf(log));
   }
@@ -262,7 +263,7 @@ function promisedByRescue(site: Site, plan: RescuePlan): ToldLog[] {
   const claimsAll = plan.isComplete;
   if (claimsAll) site.note("rescue claimed no loss");
   return site.moment().logs.filter((log) => {
-    const choice = choices.find(({ name }) => name === log.name);
+    const choice = choices.find(({ name }) => isSamePartition(name, log.name));
     const { cutAt, nextOffset = 0 } = choice?.log ?? {};
     if (cutAt !== undefined) site.note("rescue cut a log", `${log.name} at ${nextOffset}`);
     if (!claimsAll) keepOnly(log, choice?.missing.at(-1)?.nextOffset ?? 0, nextOffset);
@@ -271,6 +272,6 @@ function promisedByRescue(site: Site, plan: RescuePlan): ToldLog[] {
       `the rescue names no loss, but ends ${log.name} at ${nextOffset}, not at ${endOf(log)}`,
     );
     if (choice !== undefined) return !staysCorrupt(choice);
-    return plan.lost.some(({ isEmptied, name }) => isEmptied && name === log.name);
+    return plan.lost.some(({ isEmptied, name }) => isEmptied && isSamePartition(name, log.name));
   });
 }

@@ -1,5 +1,6 @@
 // The steps that concern nodes, disks and keys. They follow the guide.
 import { membersOf } from "../../../../src/common/membership.ts";
+import { isSamePartition } from "../../../../src/common/partition-name.ts";
 import type { SimHost } from "../../../../src/testing/sim/cluster/host.ts";
 import { aesCipher } from "../../../../src/storage/encryption/aes-gcm.ts";
 import { KEY_BYTES } from "../../../../src/storage/encryption/payload-cipher.ts";
@@ -18,7 +19,7 @@ export function isSettled({ cluster, logs, simulation }: Site): boolean {
     ({ node }) =>
       node?.defaultLog.healthy === true &&
       logs.every(({ name }) => {
-        const log = node?.logs().find((one) => one.name === name);
+        const log = node?.logs().find((one) => isSamePartition(one.name, name));
         if (log?.healthy !== true) return false;
         const { raft, voter } = log.status();
         if (raft === undefined || !voter) return false;

@@ -8,10 +8,10 @@ import {
 describe("the overview's row of a topic", () => {
   it("has the health of the worst partition, and adds up only what is known of all", () => {
     const group = { name: "g", level: "ok", lag: 2, isOfKafka: false } as const;
-    const groups = joinedGroups(["t", "t@1"].map((log) => ({ ...group, log })));
+    const groups = joinedGroups(["t@0", "t@1"].map((log) => ({ ...group, log })));
     const logs = [
       { name: "t@1", level: "critical", what: "corrupt", bytes: 1 },
-      { name: "t", level: "ok", leader: "n1", bytes: 2, records: 5 },
+      { name: "t@0", level: "ok", leader: "n1", bytes: 2, records: 5 },
     ] as const;
 
     const sums = { bytes: 3, records: undefined, lag: 4 };
@@ -22,11 +22,11 @@ describe("the overview's row of a topic", () => {
   });
 
   it("has a group's whole lag, and leaves the finding about one partition in its row", () => {
-    const rows = Object.entries({ t: 1, "t@2": 5020, "t@1": 5 }).map(([log, lag]) => {
+    const rows = Object.entries({ "t@0": 1, "t@2": 5020, "t@1": 5 }).map(([log, lag]) => {
       const what = `no member for ${lag} records`;
       return { name: "web", level: "warning", isOfKafka: true, log, lag, what } as const;
     });
-    const own = { name: "web", level: "ok", isOfKafka: false, log: "t", lag: 7 } as const;
+    const own = { name: "web", level: "ok", isOfKafka: false, log: "t@0", lag: 7 } as const;
 
     const [kafka, other] = joinedGroups([...rows, own]);
     expect(kafka).toMatchObject({ lag: 5026, what: undefined });

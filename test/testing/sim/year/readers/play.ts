@@ -1,4 +1,5 @@
 // A year in which all readers begin at the worst moments, without waiting for the nodes.
+import { isSamePartition } from "../../../../../src/common/partition-name.ts";
 import { restoreBackup } from "../../../../../src/backups/restore/restore-backup.ts";
 import { REAL_LIMITS } from "../../../../../src/testing/sim/options.ts";
 import { listBackups } from "../../../../../src/storage/backup/backup-folder.ts";
@@ -97,7 +98,7 @@ async function start(site: Site): Promise<void> {
 
 async function election(site: Site, { name }: ToldLog): Promise<void> {
   const { cluster, simulation } = site;
-  const id = simulation.logs.find((log) => log.name === name)?.id ?? "";
+  const id = simulation.logs.find((log) => isSamePartition(log.name, name))?.id ?? "";
   cluster.stopped = simulation.hosts.find(({ leads }) => leads.has(id));
   if (cluster.stopped === undefined) return;
   simulation.kill(cluster.stopped);

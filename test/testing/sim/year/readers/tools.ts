@@ -66,7 +66,7 @@ export async function check(site: Site): Promise<void> {
   for (const { nodeId } of site.simulation.hosts) {
     const request = { metricPrefixes: CHECKED_METRICS };
     const answer = await network.channel(nodeId).unary("Diagnostics", request, signal);
-    metrics.set(nodeId, parseMetrics(answer.metrics));
+    metrics.set(nodeId, parseMetrics(answer.metrics, site.simulation.liveLogs));
   }
 
   const observe = async (logId?: string) => {

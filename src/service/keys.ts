@@ -7,7 +7,7 @@ import { frameRecords, selectRecords } from "../wire/records/frame-records.ts";
 import { headerMemoryOf } from "../wire/records/header-limit.ts";
 import type { GetRequest, GetResponse, TailRequest } from "../wire/messages/log-messages.ts";
 import type { ServiceContext } from "./context.ts";
-import { learnPartitions, mayMissPartitions, partitionsBeside } from "./partitions-beside.ts";
+import { learnPartitions, mayMissPartitions, partitionsOfTopic } from "./partitions-beside.ts";
 import {
   frameBytes,
   offsetAfterFrames,
@@ -16,13 +16,14 @@ import {
   type SelectedAnswer,
   typedSize,
 } from "./read.ts";
+import { requireHashedKeys } from "./topic-keys.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
 import type { KeyList } from "../features/keys/keys-api.ts";
 
 /** Handles `Get`: returns the newest record of a key. */
 export async function getKey(
   context: ServiceContext,
-  { key, consistency, minHighWatermark: bound }: GetRequest,
+  { key, consistency, forTopic, minHighWatermark: bound }: GetRequest,
   signal: AbortSignal,
 ): Promise<GetResponse> {
   const { log, keyReads, metrics } = context;
@@ -35,13 +36,14 @@ export async function getKey(
     readConsistency(consistency),
     options,
   );
-  if (mayMissPartitions(context, readConsistency(consistency))) await learnPartitions(context);
+  if (mayMissPartitions(context, readConsistency(consistency), key)) await learnPartitions(context);
+  if (forTopic === true) requireHashedKeys(context);
 
   const { frame, highWatermark } = found;
   const [record = null] = frame === undefined ? [] : frameRecords(frame);
   metrics.fetched(1, record?.value?.length ?? 0);
   const leader = consistency === "CONSISTENCY_LOCAL" ? undefined : leaderOf(log);
-  return { record, highWatermark, leader, partitions: partitionsBeside(context) };
+  return { record, highWatermark, leader, partitions: partitionsOfTopic(context) };
 }
 
 /** Returns the size of the record in an answer to `Get`. */

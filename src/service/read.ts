@@ -28,6 +28,7 @@ import type {
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "./context.ts";
 import { lastOfKey, lastRecords } from "./last-of-key.ts";
 import { learnPartitions, mayMissPartitions, partitionsBeside } from "./partitions-beside.ts";
+import { hashPartitions } from "./topic-keys.ts";
 import type { ReaderShare } from "./reader-budget.ts";
 
 export const NO_FRAMES = new Uint8Array(0);
@@ -199,7 +200,9 @@ export async function offsets(
   const { queues, reader } = context.log.replica();
   const ends = await reader.offsets(consistency, { signal, minHighWatermark });
   const { logStartOffset, highWatermark, term } = ends;
-  if (mayMissPartitions(context, consistency)) await learnPartitions(context);
+  if (mayMissPartitions(context, consistency, request.lastOfKey?.key)) {
+    await learnPartitions(context);
+  }
 
   let answer: OffsetsResponse = { logStartOffset, highWatermark, term };
   const partitions = partitionsBeside(context);
@@ -208,7 +211,8 @@ export async function offsets(
   if (request.lastOfKey) {
     const { key, count, beforeOffset = highWatermark } = request.lastOfKey;
     const before = Math.min(beforeOffset, highWatermark);
-    answer = { ...answer, lastOfKey: await lastOfKey(context, key, count, before, signal) };
+    const found = await lastOfKey(context, key, count, before, signal);
+    answer = { ...answer, lastOfKey: found, hashPartitions: hashPartitions(context) };
   }
   if (request.lastRecords) {
     const { keyPrefix, count, beforeOffset = highWatermark } = request.lastRecords;

@@ -22,6 +22,7 @@ import {
   recordPages,
 } from "./read.ts";
 import type { ReaderShare } from "./reader-budget.ts";
+import { hashPartitions, requireHashedKeys } from "./topic-keys.ts";
 import { WholeRead } from "./whole-read.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
 
@@ -48,24 +49,23 @@ const MAX_SELECTED_BYTES = 128 << 10;
 
 async function pump(
   context: ServiceContext,
-  request: Received<TailRequest>,
+  received: Received<TailRequest>,
   call: TailCall,
   signal: AbortSignal,
 ): Promise<void> {
   const share = context.readers.shareOf(call);
   const writer = new BoundedWriter(context, call, share, signal);
-  const messages: AsyncGenerator<TailMessage> = tailMessages(
-    context,
-    accept(request),
-    share,
-    signal,
-  );
+  const request = accept(received);
+  const messages: AsyncGenerator<TailMessage> = tailMessages(context, request, share, signal);
 
   try {
     // A `for await` loop would keep the last message in memory while it waits for the next.
     for (;;) {
       let next: TailMessage | undefined = (await messages.next()).value as TailMessage;
-      await writer.write({ ...next.message, partitions: partitionsBeside(context) }, next.bytes);
+      if (request.forTopic === true) requireHashedKeys(context);
+      const partitions = partitionsBeside(context);
+      const hashed = request.key === undefined ? undefined : hashPartitions(context);
+      await writer.write({ ...next.message, partitions, hashPartitions: hashed }, next.bytes);
       next = undefined;
     }
   } finally {
@@ -103,7 +103,7 @@ export async function* tailMessages(
   const first = firstMessage(replica, request, ends);
   let position = first.message.nextOffset as Offset;
   using whole = WholeRead.of(replica.reader, request, highWatermark);
-  if (mayMissPartitions(context, consistency)) await learnPartitions(context);
+  if (mayMissPartitions(context, consistency, request.key)) await learnPartitions(context);
   yield first;
 
   const selection = KeySelection.of(replica.keys.list, request, highWatermark);

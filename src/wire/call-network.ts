@@ -199,11 +199,12 @@ export function clusterMismatch(
 
 /** Converts the failure of one append on a stream. An unknown code becomes `UNAVAILABLE`. */
 export function fromFailure(failure: AppendFailure): LogError {
-  const { actualOffset, code, message, unknown, leader } = failure;
+  const { actualOffset, code, hint, message, unknown, leader } = failure;
   return new LogError(isErrorCode(code) ? code : "UNAVAILABLE", message, {
     outcome: unknown ? "unknown" : "failed",
     actualOffset: actualOffset ?? noOffset(code),
     leader: leader === "" ? undefined : leader,
+    hint,
   });
 }
 

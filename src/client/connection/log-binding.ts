@@ -45,6 +45,7 @@ export class LogBinding {
   readonly #expected: LogId | undefined;
   #id: LogId | undefined;
   #partitions = 1;
+  #hashesKeys: boolean | undefined;
   /** The id of the topic, if the caller has named that and not this partition. */
   #topicId: LogId | undefined;
   #partitionIds: readonly LogId[] = [];
@@ -81,6 +82,14 @@ export class LogBinding {
     return this.meansTopic ? this.#partitions : 1;
   }
 
+  /**
+   * Whether the name means several partitions, and each key is in that of its hash, as a node has
+   * last reported. Undefined until one has.
+   */
+  get hashesKeys(): boolean | undefined {
+    return this.#hashesKeys;
+  }
+
   /** The ids of the topic's partitions. The last ones may be missing. */
   get partitionIds(): readonly LogId[] {
     return this.#partitionIds;
@@ -105,7 +114,8 @@ export class LogBinding {
   }
 
   /** Records the id that a node returned for the name. Later ids do not replace the first. */
-  resolved({ id, partitions = 1, partitionIds = [] }: Resolution): void {
+  resolved(answer: Resolution): void {
+    const { id, partitions = 1, partitionIds = [] } = answer;
     if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
     if (id !== (this.#id ?? id)) return;
     if (!this.isResolved && this.#topicId !== undefined) {
@@ -118,7 +128,18 @@ export class LogBinding {
 
     this.#id = id;
     if (partitionIds.length > this.#partitionIds.length) this.#partitionIds = partitionIds;
+    // Only an answer to `ResolveLog` has the ids.
+    if (answer.partitionIds !== undefined) this.heardOfKeyRouting(answer);
     this.heardOfPartitions(partitions);
+  }
+
+  /** Records what a node has answered to a lookup of the name, or to a read of one key. */
+  heardOfKeyRouting({ hashPartitions }: Pick<Resolution, "hashPartitions">): void {
+    const hashedBefore = this.#hashesKeys === true;
+    this.#hashesKeys = hashPartitions !== undefined;
+    this.heardOfPartitions(hashPartitions);
+    if (!hashedBefore || this.#hashesKeys) return;
+    for (const listener of this.#onMorePartitions) listener();
   }
 
   /** Records the number of partitions in a node's answer. A topic never loses a partition. */
@@ -128,7 +149,7 @@ export class LogBinding {
     for (const listener of this.#onMorePartitions) listener();
   }
 
-  /** Calls `listener` whenever the known number of partitions has risen. */
+  /** Calls `listener` whenever there are more partitions, or a key may be in more of them. */
   onMorePartitions(listener: () => void): Cancel {
     this.#onMorePartitions.add(listener);
     return () => this.#onMorePartitions.delete(listener);

@@ -255,7 +255,8 @@ export class ProducerSession {
     this.#events.heardOfPartitions(undefined);
     if (!keepsEpoch) await this.#nextEpoch(channel, address);
 
-    const open = { producerId: this.#producerId, producerEpoch: this.#epoch };
+    const forTopic = this.#coversTopic || undefined;
+    const open = { producerId: this.#producerId, producerEpoch: this.#epoch, forTopic };
     const stream = new AppendStream(
       this.#context,
       address,

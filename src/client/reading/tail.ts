@@ -51,6 +51,10 @@ export interface InnerTailOptions<V> extends PlainTailOptions<V> {
   readonly onPassed?: ((position: number) => void) | undefined;
   /** Called after each answer of a node, at the latest once the loop has taken its records. */
   readonly onServed?: (() => void) | undefined;
+  /** Called with each answer of a node that is about the tail's one key. */
+  readonly onKeyAnswer?: ((answer: Pick<TailResponse, "hashPartitions">) => void) | undefined;
+  /** Ends the loop if a key may be in any partition of the topic. */
+  readonly forTopic?: boolean | undefined;
   /** The partition is newer than the tail's start, so every trimmed record counts as missed. */
   readonly isInNewPartition?: boolean | undefined;
   /** Ends the loop if the name means several partitions, because the caller has given an offset. */
@@ -510,6 +514,7 @@ export class TailIterator<V> extends TailLoops<V> {
       toOffset: this.#end,
       asOf,
       skipTrimmed: skipTrimmed || undefined,
+      forTopic: this.#options.forTopic,
     };
 
     const { binding, scheduler } = this.#context;
@@ -529,6 +534,7 @@ export class TailIterator<V> extends TailLoops<V> {
     const records: LogRecord[] = [];
     let next = this.#position ?? 0;
     for (const message of messages) {
+      if (this.#keys?.key !== undefined) this.#options.onKeyAnswer?.(message);
       this.#context.binding.heardOfPartitions(message.partitions);
       this.#heard(message.highWatermark);
       if (this.#end !== undefined) this.#end = Math.max(this.#end, message.supersededTo ?? 0);
@@ -634,6 +640,7 @@ export class TailIterator<V> extends TailLoops<V> {
   async #offsets(options: CallOptions, more?: Partial<OffsetsRequest>): Promise<OffsetsResponse> {
     const request = { consistency: this.#consistency, minHighWatermark: this.#bound, ...more };
     const answer = await callCluster(this.#context, "read", "Offsets", request, options);
+    if (request.lastOfKey) this.#options.onKeyAnswer?.(answer);
     this.#context.binding.heardOfPartitions(answer.partitions);
     this.#heard(answer.highWatermark);
     return answer;

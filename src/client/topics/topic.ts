@@ -113,16 +113,20 @@ export class Topic {
    */
   follow(signal: AbortSignal, onPartition: (partition: ClientContext) => void): void {
     let announced = 0;
-    const announce = (): void => {
+    this.watch(signal, () => {
       while (!signal.aborted && announced < this.known.length) {
         onPartition(this.known[announced++] as ClientContext);
       }
-    };
-    announce();
+    });
+  }
+
+  /** Calls `onChange` now and whenever a reader may need more partitions, until `signal` aborts. */
+  watch(signal: AbortSignal, onChange: () => void): void {
+    if (!signal.aborted) onChange();
 
     const { binding } = this.#first;
     if (!binding.meansTopic || signal.aborted) return;
-    const stopListening = binding.onMorePartitions(announce);
+    const stopListening = binding.onMorePartitions(onChange);
     signal.addEventListener("abort", stopListening, { once: true });
     signal.addEventListener("abort", PartitionPoll.join(this.#first), { once: true });
   }

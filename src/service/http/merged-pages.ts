@@ -24,9 +24,9 @@ interface Lane extends Source {
 }
 
 /**
- * Merges the records of partitions by their time, so that a key which has moved to another
- * partition keeps its order. A partition without further records does not hold the others up. It
- * holds one page of each partition, and reads the next one only when that is used up.
+ * Merges the records of partitions by their time. A partition without further records does not hold
+ * the others up. It holds one page of each partition, and reads the next one only when that is used
+ * up.
  */
 export class MergedPages implements Disposable {
   readonly #lanes: Lane[] = [];

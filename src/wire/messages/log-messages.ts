@@ -108,6 +108,8 @@ export interface AppendStreamRequest {
 export interface OpenProducer {
   readonly producerId: number;
   readonly producerEpoch: number;
+  /** This has the same meaning as in GetRequest. It concerns the appends that have a key. */
+  readonly forTopic?: boolean | undefined;
 }
 
 /**
@@ -180,6 +182,8 @@ export interface AppendFailure {
    * record. Unset if the key has no record.
    */
   readonly actualOffset?: number | undefined;
+  /** With INVALID_ARGUMENT, what to do instead. */
+  readonly hint?: string | undefined;
 }
 
 export type DelayLimitRequest = object;
@@ -1014,6 +1018,8 @@ export interface TailRequest {
    * OFFSET_TRIMMED. A reader that resumes sends the high watermark of its first call.
    */
   readonly asOf?: number | undefined;
+  /** This has the same meaning as in GetRequest. Set it if you build a map of the topic's keys. */
+  readonly forTopic?: boolean | undefined;
 }
 
 export interface TailResponse {
@@ -1046,6 +1052,8 @@ export interface TailResponse {
    * the topic must read the others too.
    */
   readonly partitions?: number | undefined;
+  /** If the request has a key, this has the same meaning as in ResolveLogResponse. */
+  readonly hashPartitions?: number | undefined;
 }
 
 export interface GetRequest {
@@ -1053,6 +1061,11 @@ export interface GetRequest {
   readonly consistency: WireConsistency;
   /** This has the same meaning as in ReadRequest. */
   readonly minHighWatermark?: number | undefined;
+  /**
+   * True if the caller means the whole topic, and relies on the key's hash. The call then fails with
+   * INVALID_ARGUMENT if the topic is compacted or indexed, and a key may be in any partition.
+   */
+  readonly forTopic?: boolean | undefined;
 }
 
 export interface GetResponse {
@@ -1064,7 +1077,7 @@ export interface GetResponse {
    * is unset for a local get, and if the node does not know the address.
    */
   readonly leader?: string | undefined;
-  /** This has the same meaning as in TailResponse. */
+  /** The number of partitions of the log's topic, if it has several. */
   readonly partitions?: number | undefined;
 }
 
@@ -1153,6 +1166,8 @@ export interface OffsetsResponse {
   readonly lastRecords?: LastOfKeyResponse | null | undefined;
   /** This has the same meaning as in TailResponse. */
   readonly partitions?: number | undefined;
+  /** If the request has last_of_key, this has the same meaning as in ResolveLogResponse. */
+  readonly hashPartitions?: number | undefined;
 }
 
 export interface LocateRequest {
@@ -1477,6 +1492,10 @@ export interface ResolveLogResponse {
   readonly partitions?: number | undefined;
   /** The ids of all those partitions, in order. */
   readonly partitionIds: readonly string[];
+  /**
+   * The number of partitions, if there are several and each key is in the partition of its hash.
+   */
+  readonly hashPartitions?: number | undefined;
 }
 
 export interface ListLogsRequest {

@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
+import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { startHttp } from "../../../src/service/http/server.ts";
 import { HttpTopic } from "../../../src/service/http/topic.ts";
 import { startFakeCluster } from "../../support/fake-cluster.ts";
@@ -69,6 +70,17 @@ describe("While one partition has no leader", () => {
     const { url } = await serve();
 
     expect((await fetch(url)).status).toBe(503);
+  });
+
+  it("the value of a key in another partition is read", async () => {
+    const { healthy, url } = await serve();
+    const key = ["a", "b", "c"].find((one) => partitionForKey(one, 2) === 0);
+    await fetch(`${url}?key=${key}`, { method: "POST", body: "value\n" });
+
+    const answer = await fetch(`${url}?key=${key}&from=newest`);
+
+    expect([answer.status, healthy.nextOffset]).toEqual([200, 1]);
+    expect(await answer.json()).toMatchObject({ key, value: "value" });
   });
 
   it("a resumed stream delivers the others, keeps its position, and then breaks off", async () => {

@@ -90,13 +90,34 @@ describe("A read of a topic", () => {
     }
   });
 
-  it("finds a key wherever it is", async () => {
-    const topic = await create(3, { keyIndex: true });
+  it("has a key's records of all partitions, but no value, with key.routing=any", async () => {
+    const topic = await create(3, { keyIndex: true, keyRouting: "any" });
     await fill(topic, "1:a 2:b 0:c 2:d", "?key=k");
     await fill(topic, "1:other", "?key=other");
 
     expect(await records(topic, "?key=k")).toBe("1:a 2:b 0:c 2:d");
     expect(await records(topic, "?key=k&from=-2")).toBe("0:c 2:d");
+    await expect(records(topic, "?key=k&from=newest")).rejects.toThrow(/400.*@0 to .*@2; or/);
+    expect(await records(`${topic}@1`, "?key=k&from=newest")).toBe("1:a");
+
+    const refusal = { status: 400, records: 0, hint: expect.stringContaining("move-a-topic") };
+    expect(await post(urlOf(topic, "?key=k"), "e\n")).toMatchObject(refusal);
+    expect(await post(urlOf(topic), "without a key\n")).toMatchObject({ status: 200 });
+  });
+
+  it("of one key has only the key's partition, also as a stream", async () => {
+    const topic = await create(3, { keyIndex: true, keyRouting: "hash" });
+    await fill(topic, "2:a 2:b", "?key=k");
+
+    expect(await records(topic, "?key=k")).toBe("2:a 2:b");
+    expect(await records(topic, "?key=k&from=-1")).toBe("2:b");
+    expect(await records(topic, "?key=k&from=newest")).toBe("2:b");
+    expect(await records(topic, "?key=none&from=newest")).toBe("");
+    expect(await records(topic, `?key=k&from=newest&to=@${Date.now() + 60_000}`)).toBe("2:b");
+
+    const stream = await follow(urlOf(topic, "?key=k"), "0,0,1");
+    await fill(topic, "2:c", "?key=k");
+    expect([await stream.has(2), stream.ids.at(-1)]).toEqual(["2:b 2:c", "0,0,3"]);
   });
 
   it("fails as a whole, and names the partition, if one lacks records", async () => {

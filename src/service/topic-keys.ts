@@ -1,0 +1,54 @@
+// This file tells the callers of a whole topic whether a key's hash finds its partition.
+import { invalid, type LogError } from "../common/errors.ts";
+import { partitionName } from "../common/partition-name.ts";
+import { topicOf } from "../common/topics.ts";
+import type { ReplicaApi } from "../features/replica-api.ts";
+import { looksUpKeys } from "../statemachine/settings.ts";
+import type { ServiceContext } from "./context.ts";
+import { partitionsOfTopic } from "./partitions-beside.ts";
+
+type LogOnNode = Pick<ServiceContext, "log" | "node">;
+
+/** Returns the number of partitions if there are several, and each key is in that of its hash. */
+export function hashPartitions(context: LogOnNode): number | undefined {
+  const partitions = partitionsOfTopic(context);
+  if (partitions === undefined) return undefined;
+
+  const settings = replicaWithSettings(context)?.settings.current();
+  return settings?.keyRouting === "hash" && looksUpKeys(settings) ? partitions : undefined;
+}
+
+/**
+ * Returns the error for a caller that has named the whole topic, and reads or writes a key's value,
+ * if the key may be in any partition. A tombstone that missed the value would not delete it.
+ */
+export function unhashedKeys(context: LogOnNode): LogError | undefined {
+  const keyRouting = replicaWithSettings(context)?.keyRouting;
+  if (keyRouting?.isAny !== true) return undefined;
+
+  const topic = topicOf(context.log.name);
+  const last = partitionName(topic, (partitionsOfTopic(context) ?? 1) - 1);
+  return invalid(
+    `a key of ${topic} may be in any partition, because its key.routing is not hash`,
+    `name the key's partition, from ${partitionName(topic, 0)} to ${last}; or ${keyRouting.wayOn}`,
+  );
+}
+
+/** @throws LogError INVALID_ARGUMENT as {@link unhashedKeys} says */
+export function requireHashedKeys(context: LogOnNode): void {
+  const refusal = unhashedKeys(context);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** The partitions share their settings, so another one stands in for one that is not open here. */
+function replicaWithSettings({ log, node }: LogOnNode): ReplicaApi | undefined {
+  const own = log.recoveredReplica;
+  if (own?.settings.current() !== undefined) return own;
+
+  const topic = topicOf(log.name);
+  for (let at = 0; node.knowsLog(partitionName(topic, at)); at++) {
+    const other = node.named(partitionName(topic, at))?.recoveredReplica;
+    if (other?.settings.current() !== undefined) return other;
+  }
+  return undefined;
+}

@@ -80,6 +80,20 @@ async function takeSnapshots(page: Page, cluster: TemporaryCluster): Promise<voi
   expect(await run("config get --log snapshot-demo")).toBe(settings);
 }
 
+/** The page sends the second value after the user has agreed to its question. */
+async function lowerRetention(page: Page, cluster: TemporaryCluster): Promise<void> {
+  await cluster.balsa(["append"], { input: `${"x".repeat(100_000)}\n`.repeat(12) });
+  const set = (value: string) =>
+    eventually("an answer of the leader", async () => {
+      const answer = await page.post("act", { verb: "set", value });
+      return answer.status <= 400 && { status: answer.status, text: await answer.text() };
+    });
+
+  expect((await set("retentionBytes:9000000")).status).toBe(200);
+  expect((await set("retentionBytes:1048576")).text).toContain("would at once delete");
+  expect((await set("retentionBytes:1048576:confirmed")).status).toBe(200);
+}
+
 describe("the page without a running cluster", () => {
   it("opens with the sandbox, unless the user has named a cluster", async () => {
     await using cluster = await TemporaryCluster.withOneNode();
@@ -139,6 +153,7 @@ describe("the page of a running cluster", () => {
     await eventually("another leader", () => page.leader !== undefined && page.leader !== leader);
     expect(page.history.events.map(({ event }) => event)).toContain("world.kill");
     await takeSnapshots(page, cluster);
+    await lowerRetention(page, cluster);
     expect((await page.post("act", { verb: "start", node: leader })).status).toBe(200);
     await eventually("all nodes", () => page.now(leader)?.process === "up");
   });

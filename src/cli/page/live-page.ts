@@ -5,12 +5,13 @@ import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Client, Producer } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME, type NamedLog } from "../../common/log-id.ts";
-import type {
-  AppendRecord,
-  GroupsPicture,
-  Query,
-  StructurePicture,
-  Subject,
+import {
+  type AppendRecord,
+  CONFIRMED,
+  type GroupsPicture,
+  type Query,
+  type StructurePicture,
+  type Subject,
 } from "../../common/scene/scene.ts";
 import { callNode } from "../connection/call-node.ts";
 import type { ClusterConnection, IdentityArguments } from "../connection/cluster-connection.ts";
@@ -188,12 +189,13 @@ export class LiveSource implements ViewSource {
     stream.add({ kind: "lookup", timeMs: Date.now() - originMs, node, ...found });
   }
 
-  async #set(change: string): Promise<void> {
+  async #set(value: string): Promise<void> {
+    const change = value.replace(CONFIRMED, "");
     const { leader } = (await this.#watched()).cluster;
     if (leader === undefined) throw new RequestError(409, "no node leads: try again when one does");
     const channel = await this.#channelTo(leader);
     try {
-      await changeSize(channel, change, AbortSignal.timeout(FETCH_TIMEOUT_MS));
+      await changeSize(channel, change, change !== value, AbortSignal.timeout(FETCH_TIMEOUT_MS));
     } catch (thrown) {
       throw leaderErrorOf(thrown, this.name);
     }

@@ -334,6 +334,9 @@ export interface LookupStep {
   readonly compared?: string | undefined;
 }
 
+/** Ends the value of the action `set` if the user has agreed that it deletes records. */
+export const CONFIRMED = ":confirmed";
+
 /** The tables that a page may ask a node for. */
 export const TABLES = ["records", "record", "segments", "groups", "settings"] as const;
 

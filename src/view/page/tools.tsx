@@ -1,6 +1,6 @@
 import type { ComponentType } from "preact";
 import { readsText, timeText, WHY_ONE_INDEX_ENTRY } from "../../common/text/event-text.ts";
-import type { EventRecord, LookupRecord } from "../../common/scene/scene.ts";
+import { CONFIRMED, type EventRecord, type LookupRecord } from "../../common/scene/scene.ts";
 import type { Variant } from "../../testing/sim/sandbox/scenario.ts";
 import { type SizeKey, sizeRangeOf } from "../../testing/sim/sandbox/size-ranges.ts";
 import { EPOCH_MS } from "../../testing/sim/virtual-time.ts";
@@ -248,7 +248,16 @@ function Settings({ viewer, node }: ToolProps) {
     const now = String(settings?.[key] ?? "unlimited");
     if (!viewer.can("set")) return <Facts rows={[[label, now]]} />;
 
-    const set = (text: string): void => viewer.act({ verb: "set", value: `${key}:${text}` });
+    const set = (text: string): void => {
+      // The records of a sandbox come back when the user goes back in time.
+      const lowers = key === "retentionBytes" && Number(text) < (settings?.[key] ?? Infinity);
+      const asks = lowers && !viewer.isSandbox;
+      const question =
+        `With retention.bytes=${text}, every node deletes the oldest records beyond that size, ` +
+        "for good. Change the setting?";
+      if (asks && !confirm(question)) return;
+      viewer.act({ verb: "set", value: `${key}:${text}${asks ? CONFIRMED : ""}` });
+    };
     const range = sizeRangeOf(key, settings ?? {});
     return (
       <SizeField key={`${key} ${now}`} label={label} initial={now} range={range} onSet={set} />

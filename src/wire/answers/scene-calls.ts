@@ -79,11 +79,13 @@ function locateRequestFor(target: string): { offset: number; atTimestamp?: numbe
 /**
  * Changes a size setting at the leader.
  * @param change for example `segmentBytes:900` or `retentionBytes:unlimited`
+ * @param mayDelete whether the user has agreed that the change deletes records at once
  * @throws LogError
  */
 export async function changeSize(
   channel: Channel,
   change: string,
+  mayDelete: boolean,
   signal: AbortSignal,
 ): Promise<void> {
   const pattern = /^(segmentBytes|retentionBytes|localRetentionBytes):(\d{1,15}|unlimited)$/;
@@ -95,5 +97,5 @@ export async function changeSize(
     value === "unlimited"
       ? { changes: null, unlimited: [UNLIMITED_SETTINGS.get(key) ?? key] }
       : { changes: { [key]: Number(value) }, unlimited: [] };
-  await channel.unary("ChangeSettings", request, signal, true);
+  await channel.unary("ChangeSettings", { ...request, refuseDeletion: !mayDelete }, signal, true);
 }

@@ -47,7 +47,7 @@ export class SandboxOperator {
   set(change: string): Promise<void> {
     return this.#atLeader("The setting stays", ({ nodeId }) =>
       withChannel(this.#simulation, nodeId, (channel, signal) =>
-        changeSize(channel, change, signal),
+        changeSize(channel, change, true, signal),
       ),
     );
   }

@@ -56,7 +56,8 @@ async function deletesAtOnce(
     if (youngFromMs <= 0) return false;
     return ageMs <= AT_ONCE_MS || (await reader.offsetAtTime(youngFromMs)) >= endOffset;
   };
-  const isTooOld = () => areOld(oldest.nextOffset, after.retentionMs);
+  // One new record keeps its whole segment, but only until it has expired itself.
+  const isTooOld = () => areOld(logStartOffset + 1, after.retentionMs);
 
   // An active segment above the limit ends with the next append, and is deleted soon after it.
   const limit = after.retentionBytes ?? Number.POSITIVE_INFINITY;

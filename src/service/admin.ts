@@ -58,7 +58,7 @@ export async function trim(
   { log }: ServiceContext,
   { beforeOffset }: admin.TrimRequest,
 ): Promise<admin.TrimResponse> {
-  return { logStartOffset: await log.replica().maintenance.trim(beforeOffset as Offset) };
+  return { logStartOffset: await log.replica().maintenance.trim(beforeOffset as Offset, true) };
 }
 
 export async function triggerSnapshot(

@@ -79,7 +79,7 @@ export interface Admin extends QueueAdmin {
     changes: Partial<LogSettings>,
     options?: ChangeSettingsOptions,
   ): Promise<LogSettings>;
-  /** Moves the log start forward, at most to the high watermark. Deletes whole segments only. */
+  /** Moves the log start forward, and deletes whole segments. Refuses an offset beyond the end. */
   trim(beforeOffset: number, options?: CallOptions): Promise<{ readonly logStartOffset: number }>;
   /**
    * Seals the active segment and takes a snapshot at its end. `index` is the snapshot's last entry,

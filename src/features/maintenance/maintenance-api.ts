@@ -15,8 +15,9 @@ import type { SavedState } from "../state-machine/embedded-state.ts";
 export interface MaintenanceApi {
   /**
    * Moves the log start offset forward, at most to the high watermark, and returns the new offset.
+   * @param refusesBeyondEnd true for a user's offset, which may be a time or that of another log
    */
-  trim(beforeOffset: Offset): Promise<Offset>;
+  trim(beforeOffset: Offset, refusesBeyondEnd?: boolean): Promise<Offset>;
   /**
    * Takes a snapshot at the end of the newest sealed segment, after rolling if necessary. Returns
    * the snapshot's index.

@@ -1,5 +1,5 @@
 import { LogIndex, Offset } from "../../common/brand.ts";
-import { LogError } from "../../common/errors.ts";
+import { invalid, LogError } from "../../common/errors.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { isDefaultLog } from "../../common/log-id.ts";
 import type { ProposalQueue } from "../../replica/appends/proposals.ts";
@@ -71,9 +71,16 @@ export class MaintenanceCommands implements MaintenanceApi {
     this.#stoppedState = features.stoppedState;
   }
 
-  async trim(beforeOffset: Offset): Promise<Offset> {
+  async trim(beforeOffset: Offset, refusesBeyondEnd = false): Promise<Offset> {
     const { embedded, state, tracer } = this.#context;
     this.#needLeader();
+
+    if (refusesBeyondEnd && beforeOffset > state.highWatermark) {
+      throw invalid(
+        `nothing was deleted: the log ends at ${state.highWatermark}, before ${beforeOffset}`,
+        "the highWatermark as the offset deletes all records",
+      );
+    }
 
     const logStartOffset = Offset(Math.min(beforeOffset, state.highWatermark));
     if (logStartOffset > state.logStartOffset) {

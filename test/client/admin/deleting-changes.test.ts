@@ -45,6 +45,27 @@ describe("A change of settings", () => {
   });
 });
 
+describe("A shorter retention", () => {
+  it("needs a confirmation for old records, although a new one shares their segment", async () => {
+    const { admin, client, cluster } = await start();
+    await cluster.sleep(30_000);
+    await client.log("orders@1").producer().append("new");
+
+    await expect(admin.changeSettings({ retentionMs: 86_400 })).rejects.toMatchObject(REFUSAL);
+    await admin.changeSettings({ retentionMs: DAY_MS });
+  });
+});
+
+describe("A trim", () => {
+  it("beyond the end deletes nothing, and one to the end deletes all", async () => {
+    const log = (await start()).client.log("orders@1");
+
+    await expect(log.admin.trim(2)).rejects.toThrow("the log ends at 1");
+    expect(await log.offsets()).toMatchObject({ logStartOffset: 0 });
+    expect(await log.admin.trim(1)).toEqual({ logStartOffset: 1 });
+  });
+});
+
 describe("open()", () => {
   it("refuses settings that delete its records, and keeps the folder as it was", async () => {
     const folder = temporaryFolder();

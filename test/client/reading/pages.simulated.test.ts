@@ -39,9 +39,10 @@ describe("A walk through all pages", () => {
       const change = async () => {
         for (const [kind, keys] of changes) {
           await producer.appendBatch(recordsWith(keys));
-          const { logStartOffset } = await client.offsets();
+          const { highWatermark: end, logStartOffset } = await client.offsets();
+          const start = Math.min(logStartOffset + (keys[0] % 2) + 1, end);
           const leader = await cluster.leader();
-          if (kind === "trim") await client.admin.trim(logStartOffset + (keys[0] % 2) + 1);
+          if (kind === "trim") await client.admin.trim(start);
           if (kind === "compact") await client.admin.triggerSnapshot();
           if (kind === "transfer") await client.admin.transferLeadership().catch(() => undefined);
           if (kind !== "kill") continue;

@@ -38,13 +38,13 @@ export class Operator extends Program {
 
   /**
    * Draws the offset of a trim. It is usually in the first half of the log, and sometimes anywhere
-   * up to just past its end.
+   * up to its end.
    */
   #drawTrim(): number {
     const { acknowledgedEnd, nowMs, trims } = this.operations;
     const all = this.random.next() < 0.1;
     const most = all ? acknowledgedEnd + 20 : Math.floor(acknowledgedEnd / 2);
-    const beforeOffset = randomInteger(this.random, 0, most);
+    const beforeOffset = Math.min(randomInteger(this.random, 0, most), acknowledgedEnd);
     trims.push({ invokedMs: nowMs, beforeOffset });
     return beforeOffset;
   }

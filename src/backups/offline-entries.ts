@@ -3,7 +3,7 @@ import type { Membership } from "../common/membership.ts";
 import { logSuffix } from "../common/log-hints.ts";
 import type { PartitionName } from "../common/partition-name.ts";
 import { type Control, encodeControl } from "../statemachine/control.ts";
-import { generationsOf, stopsOfGroups } from "../statemachine/positions.ts";
+import { endsOfOrder, generationsOf, stopsOfGroups } from "../statemachine/positions.ts";
 import { renewalsOfHolds } from "../statemachine/holds.ts";
 import { endOfGeneration } from "../statemachine/kafka-generations.ts";
 import type { LogState } from "../statemachine/log-state.ts";
@@ -36,7 +36,7 @@ export interface NewLog extends LogExtent {
 }
 
 /**
- * Returns the entries that fit the groups and queues of a log to the logs of the new cluster.
+ * Returns the entries that fit the names and queues of a log to the logs of the new cluster.
  * @param running the logs that the cluster has besides the new ones
  */
 export function readerControls(
@@ -52,6 +52,7 @@ export function readerControls(
     // new cluster, which is built from a backup or a surviving disk, does not have.
     ...generationsOf(state.positions).map(endOfGeneration),
     ...stopsOfGroups(state.positions, endOf),
+    ...endsOfOrder(state.positions),
     ...renewalsOfQueues(state.queues, endOf),
     ...renewalsOfHolds(state, id !== undefined && sources.includes(id)),
   ];

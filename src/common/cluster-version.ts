@@ -44,6 +44,7 @@
  * - 15: `control: deal` with `allLetterLogs`: a queue remembers more than eight dead-letter logs.
  * - 15: an added partition with `addedAtEpoch`: older Kafka groups read it from its start.
  * - 16: the setting `key.routing`.
+ * - 16: `progress` with `inOrder`: a named producer that writes to one partition at a time.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -77,4 +78,5 @@ export const SINCE_VERSION = {
   allLetterLogs: 15,
   addedPartitions: 15,
   keyRouting: 16,
+  producersInOrder: 16,
 } as const;

@@ -18,6 +18,24 @@ export interface TopicProgress {
   readonly steps: readonly RoutingStep[];
   /** All records with lower sequences are stored. Some higher ones may be stored too. */
   readonly storedBelow: number;
+  /**
+   * True if the name has no gaps, and its program writes to one partition at a time. Then all
+   * records up to the highest sequence of any partition are stored.
+   */
+  readonly inOrder?: boolean | undefined;
+}
+
+/**
+ * Returns the progress with which a program begins, once it has opened the name in all partitions.
+ * @param ends for each partition, the sequence after the last one that it has
+ */
+export function progressAtOpening(
+  stored: TopicProgress | null | undefined,
+  ends: readonly number[],
+): TopicProgress {
+  if (!stored) return { steps: [], storedBelow: ends[0] ?? 0 };
+  const { inOrder, steps, storedBelow } = stored;
+  return { steps, storedBelow: inOrder === true ? Math.max(storedBelow, ...ends) : storedBelow };
 }
 
 /** Returns how many partitions the name's newest records are spread over. */
@@ -48,14 +66,14 @@ export function partitionForSequence(
 export function progressOver(
   topic: string,
   name: string,
-  stored: TopicProgress | null | undefined,
+  progress: TopicProgress,
   ends: readonly number[],
 ): TopicProgress {
-  const before = partitionsOfName(stored);
+  const before = partitionsOfName(progress);
   const foreign = ends.findIndex((end, partition) => partition >= before && end > 0);
   if (foreign >= 0) throw usedAlone(topic, name, foreign);
 
-  const { steps, storedBelow } = stored ?? { steps: [], storedBelow: ends[0] ?? 0 };
+  const { steps, storedBelow } = progress;
   if (ends.length <= before) return { steps, storedBelow };
   const sequence = Math.max(storedBelow, steps.at(-1)?.sequence ?? 0, ...ends);
   return { steps: [...steps, { sequence, partitions: ends.length }], storedBelow };
@@ -69,15 +87,19 @@ export function sequenceOfShare(lastSequence: number, recordCount: number): numb
   return lastSequence + 1 - recordCount;
 }
 
-/** Joins two reports of one program, which may arrive in any order. */
+/**
+ * Joins the stored progress with a report, which may be late. Only the report says `inOrder`,
+ * because a program that does not know of it may leave gaps.
+ */
 export function laterProgress(one: TopicProgress | undefined, other: TopicProgress): TopicProgress {
   const { steps } = one && partitionsOfName(one) >= partitionsOfName(other) ? one : other;
-  return { steps, storedBelow: Math.max(one?.storedBelow ?? 0, other.storedBelow) };
+  const storedBelow = Math.max(one?.storedBelow ?? 0, other.storedBelow);
+  return { ...(other.inOrder === true && { inOrder: true }), steps, storedBelow };
 }
 
 /** Reads a progress from JSON or a request, with sorted keys. Undefined if it is not valid. */
 export function progressOf(value: unknown): TopicProgress | undefined {
-  const { steps: given, storedBelow } = (value ?? {}) as Record<string, unknown>;
+  const { inOrder, steps: given, storedBelow } = (value ?? {}) as Record<string, unknown>;
   if (!Array.isArray(given) || given.length === 0 || !isAtLeast(storedBelow, 0)) return undefined;
 
   const steps: RoutingStep[] = [];
@@ -88,7 +110,7 @@ export function progressOf(value: unknown): TopicProgress | undefined {
     if (!isAtLeast(sequence, before.sequence)) return undefined;
     steps.push({ partitions, sequence });
   }
-  return { steps, storedBelow };
+  return { ...(inOrder === true && { inOrder }), steps, storedBelow };
 }
 
 function isAtLeast(value: unknown, least: number): value is number {

@@ -120,7 +120,7 @@ export async function names(
       source: sources.get(id) ?? null,
       activity: activityOf(id) ?? null,
       ...(wholeTopic !== undefined && { wholeTopic }),
-      ...(progress !== undefined && { storedBelow: progress.storedBelow }),
+      ...(progress && progress.inOrder !== true && { storedBelow: progress.storedBelow }),
     }));
 
   return {

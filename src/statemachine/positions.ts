@@ -418,6 +418,19 @@ export function stopsOfGroups(
   return ids.toSorted((one, other) => one - other).map((id) => ({ control: "stop", id }));
 }
 
+/**
+ * Returns the entries that take `inOrder` from the named producers. The partitions of a restored or
+ * rescued topic end at different moments, so they may have gaps.
+ */
+export function endsOfOrder(table: PositionTable): readonly PositionControl[] {
+  const positions = table.all().toSorted((one, other) => one.id - other.id);
+  return positions.flatMap(({ epoch, id, next, progress }) => {
+    if (progress?.inOrder !== true) return [];
+    const { steps, storedBelow } = progress;
+    return { control: "position", id, epoch, next, progress: { steps, storedBelow } };
+  });
+}
+
 /** Returns the stored members of all Kafka groups, in the same order on every node. */
 export function generationsOf(table: PositionTable): readonly StoredGeneration[] {
   return [...table.generations.values()].sort((one, other) => (one.hash < other.hash ? -1 : 1));

@@ -88,7 +88,7 @@ function groupOf(all: NonEmptyArray<Position>, isInTopic: boolean): ConsumerGrou
   return { ...joined, partitions };
 }
 
-/** After a crash, records may be missing below the highest sequence of a topic's partitions. */
+/** An import may have left gaps below the highest sequence of a topic's partitions. */
 function joinedProducers(answers: readonly NamesResponse[]): readonly NamedProducer[] {
   const all = answers.flatMap(({ names }) => names.filter(({ kind }) => kind === "producer"));
   return groupByKey(all, (one) => one.name ?? one).map((rows) => {

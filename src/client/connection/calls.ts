@@ -69,16 +69,22 @@ export function recordLogEnd(context: ClientContext, end: number): void {
 /**
  * Opens a scope that ends when the caller's signal aborts, the timeout expires, or the client
  * closes. The default timeout does not expire while a slow link is moving data.
+ * @param sinceProgress the milliseconds since other progress that postpones it in the same way
  */
-export function openScope(context: ClientContext, options?: CallOptions): Scope {
+export function openScope(
+  context: ClientContext,
+  options?: CallOptions,
+  sinceProgress = (): number => Number.POSITIVE_INFINITY,
+): Scope {
   // Plain JavaScript may pass null.
   options ??= {};
   checkCallOptions(options);
   refuseOtherLog(options, context.binding.name);
   const scope = new Scope().follow(context.closing).follow(shared(options.signal));
   const { binding, policy, scheduler } = context;
+  const sinceCongested = binding.congestion();
   return options.timeoutMs === undefined || options.timeoutMs === null
-    ? scope.limit(scheduler, policy.maxElapsedMs, binding.congestion())
+    ? scope.limit(scheduler, policy.maxElapsedMs, () => Math.min(sinceCongested(), sinceProgress()))
     : scope.limit(scheduler, options.timeoutMs);
 }
 

@@ -275,13 +275,15 @@ class Import {
   async #openName(): Promise<void> {
     const producer = this.#producer;
     const { signal } = this.#reading;
-    this.#knownEnd = ((await this.#despiteOutages(() => producer.lastSequence)) ?? -1) + 1;
+    const open = async (): Promise<number> =>
+      producer instanceof LogProducer
+        ? await producer.beginImport()
+        : ((await producer.lastSequence) ?? -1) + 1;
+    this.#knownEnd = await this.#despiteOutages(open);
 
     const openings = producer instanceof LogProducer ? producer.openings : undefined;
     if (openings?.partitionOf !== undefined) {
-      const inTopic = new SkippedInTopic(openings, openings.partitionOf, signal);
-      this.#skippedRecords = inTopic;
-      this.#knownEnd = inTopic.end;
+      this.#skippedRecords = new SkippedInTopic(openings, openings.partitionOf, signal);
     } else if (openings?.partitions[0] !== undefined) {
       const { name, partitions } = openings;
       this.#skippedRecords = new SkippedRecords(

@@ -64,11 +64,17 @@ export class PartitionWriters {
   /** The writer of the handle's own log. */
   readonly first: PartitionWriter;
   readonly all: PartitionWriter[] = [];
+  /**
+   * While this is set, an append is sent only when the earlier ones to other partitions are
+   * settled. A crash then leaves no gap in the sequences of a name.
+   */
+  keepsOrder: boolean;
   readonly #byPosition: PartitionWriter[] = [];
   readonly #create: (context: ClientContext) => PartitionWriter;
   readonly #isNamed: boolean;
   #running = 0;
   #isPaused = false;
+  #isPassingTurn = false;
 
   constructor(
     context: ClientContext,
@@ -80,8 +86,14 @@ export class PartitionWriters {
       this.#running += isRunning ? 1 : -1;
       if (this.#running === (isRunning ? 1 : 0)) events.running(isRunning);
     };
-    this.#create = (own) => new PartitionWriter(own, limits, options, { ...events, running });
+    const shrunk = (): void => {
+      events.shrunk();
+      if (this.takesTurns) this.#passTurn();
+    };
+    const own = { ...events, running, shrunk };
+    this.#create = (partition) => new PartitionWriter(partition, limits, options, own);
     this.#isNamed = options.name !== undefined;
+    this.keepsOrder = this.#isNamed;
     this.first = this.#add(0, context);
   }
 
@@ -93,6 +105,11 @@ export class PartitionWriters {
     const context = Topic.of(this.first.context).known[position] as ClientContext;
     this.first.context.endpoints.reportLeadersOf(context.endpoints, position);
     return this.#add(position, context);
+  }
+
+  /** Whether the writers wait for each other. */
+  get takesTurns(): boolean {
+    return this.keepsOrder && this.all.length > 1;
   }
 
   get bytes(): number {
@@ -140,11 +157,37 @@ export class PartitionWriters {
   giveUp(append: PendingAppend, error: LogError): void {
     const { buffer, sender } = this.at(append.position);
     buffer.giveUp(append, error);
-    if (append.holds > 0) sender.schedule();
+    if (append.holds > 0 || this.takesTurns) sender.schedule();
+  }
+
+  /** Rejects all appends that were not sent yet. */
+  giveUpQueued(error: LogError): void {
+    const queued = [...this.unsettled()].filter(({ state }) => state === "queued");
+    for (const append of queued.sort((one, other) => one.serial - other.serial)) {
+      this.giveUp(append, error);
+    }
+  }
+
+  /** Wakes the writer of the oldest append. That is done once, however many appends have left. */
+  #passTurn(): void {
+    if (this.#isPassingTurn) return;
+    this.#isPassingTurn = true;
+    this.first.context.endOfTick(() => {
+      this.#isPassingTurn = false;
+      const serials = this.all.map(({ buffer }) => buffer.oldestSerial);
+      this.all[serials.indexOf(Math.min(...serials))]?.sender.schedule();
+    });
+  }
+
+  #lastSerialOf(writer: PartitionWriter): number {
+    if (!this.takesTurns) return Number.POSITIVE_INFINITY;
+    const others = this.all.filter((one) => one !== writer);
+    return Math.min(...others.map(({ buffer }) => buffer.oldestSerial));
   }
 
   #add(position: number, context: ClientContext): PartitionWriter {
     const writer = this.#create(context);
+    writer.sender.lastSerial = () => this.#lastSerialOf(writer);
     writer.sender.isPaused = this.#isPaused;
     writer.sender.isFlushing = this.all[0]?.sender.isFlushing ?? false;
     this.#byPosition[position] = writer;

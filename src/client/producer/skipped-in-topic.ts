@@ -43,7 +43,7 @@ export class SkippedInTopic implements Skipped {
   }
 
   /** The sequence after the highest one that any partition has. */
-  get end(): number {
+  get #end(): number {
     return Math.max(...this.#byLastSequence.keys()) + 1;
   }
 
@@ -81,7 +81,7 @@ export class SkippedInTopic implements Skipped {
   async differenceAtEnd(): Promise<string | undefined> {
     if (this.#last === undefined) return undefined;
     const found = await this.#search();
-    if (found === "unknown") return withoutProof(this.end - 1 - this.#last.sequence);
+    if (found === "unknown") return withoutProof(this.#end - 1 - this.#last.sequence);
     return found === "absent" ? OTHER_RECORDS : undefined;
   }
 

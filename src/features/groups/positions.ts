@@ -187,7 +187,9 @@ export class NamedPositions implements Feature, PositionsApi {
       isHeld = true;
       if (given === undefined) return [];
       const { epoch, id, next } = known;
-      const progress = laterProgress(known.progress, given);
+      const mayBeInOrder = this.#context.state.clusterVersion >= SINCE_VERSION.producersInOrder;
+      const inOrder = mayBeInOrder && given.inOrder;
+      const progress = laterProgress(known.progress, { ...given, inOrder });
       return [{ control: "position", id, epoch, next, progress }];
     });
     return isHeld;

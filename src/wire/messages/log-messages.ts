@@ -250,6 +250,11 @@ export interface WireTopicProgress {
   readonly steps: readonly WireRoutingStep[];
   /** All records with lower sequences are stored. Some higher ones may be stored too. */
   readonly storedBelow: number;
+  /**
+   * True if the name has no gaps, and its program writes to one partition at a time. Then all
+   * records up to the highest sequence of any partition are stored. Each StoreProgress replaces it.
+   */
+  readonly inOrder?: boolean | undefined;
 }
 
 /**
@@ -432,7 +437,7 @@ export interface WireName {
   readonly activity?: WireGroupActivity | null | undefined;
   /** This has the same meaning as in JoinGroup. */
   readonly wholeTopic?: boolean | undefined;
-  /** Set in partition 0 for a producer that appends to several partitions. See TopicProgress. */
+  /** Set in partition 0 for a producer whose partitions may have gaps. See TopicProgress. */
   readonly storedBelow?: number | undefined;
 }
 

@@ -24,6 +24,7 @@ import { aesCipher } from "../../../src/storage/encryption/aes-gcm.ts";
 import { TopicSettings } from "../../../src/features/topics/topic-settings.ts";
 import type { FullReplica } from "../../../src/node/full-replica.ts";
 import type { LogApi } from "../../../src/node/node-api.ts";
+import { keyIn } from "../../client/topics/producer-rig.ts";
 import { lines, verify } from "../../storage/support/written-disk.ts";
 import { testKey } from "../../support/encryption.ts";
 import { putBack } from "../rescue/copied-directories.ts";
@@ -1042,6 +1043,25 @@ describe("a backup of a topic with partitions", () => {
     const { cluster } = await restored(disk, written[1] as Backup);
     expect(lines(await verify(disk, "n1"))).toEqual([]);
     expect(await cluster.contents()).toEqual({ [`${name}@0`]: 1, [`${name}@1`]: 2 });
+  });
+
+  it("does not let a named producer go on after records that one partition lacks", async () => {
+    const { old, disk } = await start(35);
+    const [first, second] = await old.topic("t", [0, 0]);
+    const producerIn = async (cluster: SmallCluster) =>
+      (await cluster.result(cluster.program().connect())).log("t").producer({ name: "rows" });
+    const producer = await producerIn(old);
+    await old.result(producer.lastSequence);
+
+    const inBoth = [0, 1].map((partition) => ({ key: keyIn(partition, 2), value: "a" }));
+    const append = () => old.result(Promise.all(inBoth.map((one) => producer.append(one))));
+    const logs = [toCopy(old), toCopy(old, first), toCopy(old, second, append)];
+    const { cluster } = await restored(disk, await backUp(disk, logs));
+
+    expect(await cluster.contents()).toEqual({ t: 0, "t@1": 1 });
+    await expect(cluster.result((await producerIn(cluster)).lastSequence)).rejects.toThrow(
+      "of the records 0 to 1, some may be missing",
+    );
   });
 
   it("has no partition of a topic that is deleted meanwhile", async () => {

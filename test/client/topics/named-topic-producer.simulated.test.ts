@@ -2,7 +2,9 @@ import { describe, expect, it } from "vitest";
 import { LogHandle } from "../../../src/client/log.ts";
 import { importRecords } from "../../../src/client/producer/import.ts";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
-import { startedTopic } from "./producer-rig.ts";
+import { namesFields, namesOfFields } from "../../../src/statemachine/positions.ts";
+import { withOldPeers } from "../../support/named-logs.ts";
+import { keyIn, keysOf, startedTopic } from "./producer-rig.ts";
 
 /** Every fifth row has no key. */
 const rowsOf = (count, prefix = "") =>
@@ -47,7 +49,21 @@ async function started(options?) {
     expect(numbers).toEqual(numbers.map(sorted));
     expect(sorted(numbers.flat())).toEqual([...Array(count).keys()]);
   };
-  return { ...rig, complete, expectOnce, start };
+
+  /** Kills a program after it has run for a while beside a broken partition 1. */
+  const crash = async (how, rows) => {
+    const { program, done } = await start(how, rows);
+    done.catch(() => undefined);
+    const hasRows = () => rig.cluster.nodes[0].logs().at(-1).status().highWatermark > 0;
+    await rig.cluster.until("rows arrive", hasRows);
+    const repair = await rig.breakPartition(1);
+    await rig.cluster.simulation.runFor(3000);
+    program.process.end();
+    repair();
+  };
+  const named = () => rig.client.log("rides").producer({ name: "rows" });
+  const listed = async () => (await rig.run(rig.client.log("rides").admin.names())).producers;
+  return { ...rig, complete, crash, expectOnce, listed, named, start };
 }
 
 describe("A named producer on a topic", () => {
@@ -60,8 +76,9 @@ describe("A named producer on a topic", () => {
     const draw = (below) => Math.floor(random.next() * below);
     const rows = rowsOf(400);
 
+    let hasGaps = false;
     for (let round = 0; round < 4; round++) {
-      const how = draw(2) === 0 ? byLibrary : byImport;
+      const how = draw(2) === 0 && !hasGaps ? byLibrary : byImport;
       const { program, done } = await start(how, rows, "rides", 1 + draw(40));
       done.catch(() => undefined);
       await cluster.simulation.runFor(draw(700));
@@ -75,11 +92,12 @@ describe("A named producer on a topic", () => {
       await cluster.restarted(host);
 
       const values = new Set((await stored()).flat().map(({ value }) => Number(value)));
-      const last = await complete(byLibrary, []);
-      expect([...Array(last + 1).keys()].filter((at) => !values.has(at))).toEqual([]);
+      const last = await complete(byLibrary, []).catch(({ code }) => code);
+      hasGaps = how === byImport && last === "SEQUENCE_CONFLICT";
+      if (!hasGaps) expect(values).toEqual(new Set(Array(last + 1).keys()));
     }
 
-    await complete(seed % 2 === 0 ? byLibrary : byImport, rows);
+    await complete(seed % 2 === 0 && !hasGaps ? byLibrary : byImport, rows);
     await expectOnce(400);
     expect(await complete(byLibrary, rows)).toBe(399);
     expect(await complete(byImport, rows)).toMatchObject({ end: "complete", skipped: 400 });
@@ -100,28 +118,123 @@ describe("A named producer on a topic", () => {
     await expect(complete(byLibrary, rows, "rides@0")).rejects.toThrow("appends to all partitions");
   });
 
-  it("fills a partition's gap after a crash, and asks for numbers to do so", async () => {
-    const { breakPartition, client, cluster, complete, expectOnce, run, start } = await started();
-    const rows = rowsOf(200);
-    const { program } = await start(byImport, rows);
-    await cluster.until(
-      "rows arrive",
-      () => cluster.nodes[0].logs().at(-1).status().highWatermark > 0,
-    );
-    const repair = await breakPartition(1);
-    await cluster.simulation.runFor(3000);
-    program.process.end();
-    repair();
+  it.each(["with", "without"])(
+    "goes on with other records after kills, %s numbers",
+    async (how) => {
+      const { complete, expectOnce, listed, start, run } = await started();
+      const rows = rowsOf(30);
+      let acknowledged = 0;
+      const appendTen = async (_program, log) => {
+        const producer = log.producer({ name: "rows" });
+        const first = ((await producer.lastSequence) ?? -1) + 1;
+        for (let sequence = first; sequence < first + 10; sequence++) {
+          await producer.append(rows[acknowledged++], how === "with" ? { sequence } : {});
+        }
+      };
 
-    const counting = client.log("rides").producer({ name: "rows" });
-    const lastSequence = await run(counting.lastSequence);
-    expect(lastSequence).toBeLessThan(100);
-    expect((await run(client.log("rides").admin.names())).producers).toMatchObject([
-      { lastSequence },
-    ]);
-    await expect(run(counting.append("a"))).rejects.toThrow("did not end cleanly");
-    expect(await complete(byImport, rows, "rides", 33)).toMatchObject({ end: "complete" });
+      for (let round = 0; round < 3; round++) {
+        const { program, done } = await start(appendTen);
+        await run(done);
+        program.process.end();
+      }
+
+      await expectOnce(30);
+      expect(await listed()).toMatchObject([{ lastSequence: 29 }]);
+      expect(await complete(byLibrary, [])).toBe(29);
+    },
+  );
+
+  it("writes nothing past a broken partition, so that a crash leaves no gap", async () => {
+    const { complete, crash, expectOnce } = await started();
+    await crash(byLibrary, rowsOf(200));
+
+    const last = await complete(byLibrary, []);
+
+    expect(last).toBeLessThan(100);
+    await expectOnce(last + 1);
+  });
+
+  it("takes a number that an earlier run has left out for a repeat", async () => {
+    const { named, run, stored } = await started();
+    const keys = keysOf(9);
+    await run(named().append({ key: keys[0], value: "a" }, { sequence: 20 }));
+
+    const later = named();
+    const appends = keys.map((key, sequence) => later.append({ key, value: "b" }, { sequence }));
+
+    expect(await run(Promise.all(appends))).toMatchObject(keys.map(() => ({ duplicate: true })));
+    expect((await stored()).flat()).toHaveLength(1);
+  });
+
+  it("lets appends wait for their turn for longer than the default time limit", async () => {
+    const { cluster, expectOnce, run } = await started();
+    const client = await run(cluster.program().connect({ retry: { maxElapsedMs: 250 } }));
+    const producer = client.log("rides").producer({ name: "rows" });
+    const { clock } = LogHandle.contextOf(client);
+    const sinceMs = clock.nowMs();
+
+    const appends = Promise.all(rowsOf(300).map((row) => producer.append(row)));
+    await run(Promise.all([appends, producer.flush()]));
+
+    expect(clock.nowMs() - sinceMs).toBeGreaterThan(250);
+    await expectOnce(300);
+  });
+
+  it("sends nothing to the other partitions once one has fenced it", async () => {
+    const { client, named, run, stored } = await started();
+    const producer = named();
+    await run(producer.lastSequence);
+    await run(client.log("rides@1").producer({ name: "rows" }).lastSequence);
+
+    const appends = [1, 2].map((at) => producer.append({ key: keyIn(at), value: "a" }));
+
+    const fenced = { reason: { code: "PRODUCER_FENCED" } };
+    expect(await run(Promise.allSettled(appends))).toMatchObject([fenced, fenced]);
+    expect((await stored()).flat()).toEqual([]);
+  });
+
+  it.each(["import", "program"])("has no last sequence until the %s fills the gaps", async (by) => {
+    const { complete, crash, expectOnce, listed, named, run } = await started();
+    const rows = rowsOf(200);
+    await complete(byLibrary, rows.slice(0, 2));
+    await crash(byImport, rows);
+
+    const first = (await listed())[0].lastSequence + 1;
+    await expect(run(named().lastSequence)).rejects.toMatchObject({
+      code: "SEQUENCE_CONFLICT",
+      hint: expect.stringContaining(`from ${first} on`),
+    });
+
+    if (by === "import") {
+      expect(await complete(byImport, rows, "rides", 33)).toMatchObject({ end: "complete" });
+    } else {
+      const producer = named();
+      const repeats = rows
+        .slice(first)
+        .map((row, at) => producer.append(row, { sequence: first + at }));
+      await run(Promise.all([...repeats, producer.close()]));
+    }
     await expectOnce(200);
+    expect(await complete(byLibrary, rows)).toBe(199);
+  });
+
+  it("stores its order only once all nodes can read that", async () => {
+    const deps = (_, own) => withOldPeers(own, 15, () => true);
+    const { cluster, named, run } = await started({ nodes: { deps } });
+    const [first] = await cluster.logs();
+    const { proposals, state } = (await cluster.leaderOf(first)).replica();
+    const producer = named();
+    const progressAfterAppend = async () => {
+      await run(producer.append({ key: keyIn(1), value: "a" }));
+      await cluster.simulation.runFor(2000);
+      return state.positions.all()[0].progress;
+    };
+
+    expect(await progressAfterAppend()).toEqual({ steps: expect.anything(), storedBelow: 1 });
+    await run(proposals.appendMaintenance([{ control: "version", version: 16 }]));
+    expect(await progressAfterAppend()).toMatchObject({ inOrder: true, storedBelow: 2 });
+    const restored = namesOfFields(JSON.parse(JSON.stringify(namesFields(state.positions))));
+    expect(restored.all()[0].progress.inOrder).toBe(true);
   });
 
   it("refuses another input, and accepts a part of the same one", async () => {

@@ -1,12 +1,17 @@
 import { vi } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
+import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
 
 export const keysOf = (count) => Array.from({ length: count }, (_, at) => `key-${at}`);
 
+/** Returns a key that belongs in this partition. */
+export const keyIn = (partition, of = 3) =>
+  keysOf(24).find((key) => partitionForKey(key, of) === partition);
+
 /** Starts a simulated cluster with the topic `rides`, and a client. */
-export async function startedTopic({ partitions = 3, seed = 1, settings = {} } = {}) {
-  const cluster = await SmallCluster.started(seed, {}, { segmentBytes: 1 << 20 });
+export async function startedTopic({ partitions = 3, seed = 1, settings = {}, nodes = {} } = {}) {
+  const cluster = await SmallCluster.started(seed, {}, { segmentBytes: 1 << 20, ...nodes });
   const run = (promise) => cluster.result(promise);
   await cluster.topic("rides", Array(partitions).fill(0), settings);
   const client = await run(cluster.program().connect());

@@ -1,11 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { breakPartition as breakCalls } from "../../support/broken-partition.ts";
-import { keysOf, startedTopic } from "./producer-rig.ts";
+import { keyIn, keysOf, startedTopic } from "./producer-rig.ts";
 
 const KEYS = keysOf(24);
-/** Returns a key that belongs in this partition. */
-const keyIn = (partition, of = 3) => KEYS.find((key) => partitionForKey(key, of) === partition);
 const partitionsOf = (acks) => acks.map(({ partition }) => partition);
 const hashes = (keys, partitions) => keys.map((key) => partitionForKey(key, partitions));
 

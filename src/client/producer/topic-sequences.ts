@@ -1,29 +1,27 @@
-import { copyError, invalid, LogError } from "../../common/errors.ts";
+import { copyError, LogError } from "../../common/errors.ts";
 import type { Cancel } from "../../common/platform.ts";
 import {
   partitionForSequence,
+  progressAtOpening,
   progressOver,
   type TopicProgress,
 } from "../../common/producer-routing.ts";
 import { sleep } from "../../common/scope.ts";
-import type { OpenNameResponse } from "../../wire/messages/log-messages.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { isOutage } from "../connection/retries.ts";
 import type { PendingAppend } from "./append-buffer.ts";
 import type { PartitionWriter, PartitionWriters } from "./partition-writers.ts";
 
-/** How soon after an append the progress is stored. After a crash, that much is repeated. */
+/** How soon after an append the progress is stored. A name without `inOrder` depends on it. */
 const STORE_AFTER_MS = 1000;
 /** `close` waits this long to store the progress. A later program can do without it. */
 const LAST_STORE_TIMEOUT_MS = 3000;
 
 /**
- * The name of a producer on a topic with several partitions. It opens the name in all of them, says
- * where each sequence belongs, and stores up to which sequence everything is written.
+ * The sequences of a named producer on a topic with several partitions. It opens the name in all of
+ * them, says where each sequence belongs, and stores up to which sequence everything is written.
  */
-export class TopicName {
-  /** Whether the program has asked where to continue. */
-  wasAsked = false;
+export class TopicSequences {
   readonly #context: ClientContext;
   readonly #name: string;
   readonly #writers: PartitionWriters;
@@ -32,6 +30,8 @@ export class TopicName {
   #progress: TopicProgress | undefined;
   /** The sequence for the next append that the program has not numbered. */
   #nextSequence = 0;
+  /** Lower sequences are repeats in every partition, also where the program has left them out. */
+  #repeatsBelow = 0;
   /** The sequence after the last one that a partition had, and that was therefore not sent. */
   #skippedEnd = 0;
   #cancelTimer: Cancel | undefined;
@@ -54,20 +54,32 @@ export class TopicName {
     return Math.max(...this.#writers.all.map(endAtOpening));
   }
 
+  /** @throws LogError SEQUENCE_CONFLICT if records may be missing below {@link openedEnd} */
+  requireNoGaps(): void {
+    const { storedBelow } = this.#progressAtOpening;
+    if (storedBelow < this.openedEnd) throw hasGaps(this.#name, storedBelow, this.openedEnd);
+  }
+
+  get #progressAtOpening(): TopicProgress {
+    const { all, first } = this.#writers;
+    return progressAtOpening(first.session.firstOpening?.progress, all.map(endAtOpening));
+  }
+
   /**
    * Opens the name in all known partitions, and resolves with their number. Nothing may be sent
-   * meanwhile. Partition 0 comes first and last, so of two programs only the later one gets on.
+   * meanwhile. Partition 0 is opened first and checked last, which fails if another program has
+   * opened the name in between.
    */
   async open(): Promise<number> {
     const { binding } = this.#context;
     const { first } = this.#writers;
     await first.session.begin();
-    const opening = first.session.firstOpening as OpenNameResponse;
     // A producer that has lost its name must not take it in the new partitions.
     await this.#storeDespiteOutages(null);
 
     const all = Array.from({ length: binding.partitions }, (_, at) => this.#writers.at(at));
     await Promise.all(all.map(({ session }) => session.begin()));
+    if (first.session.firstOpening?.progress?.inOrder === true) this.#repeatsBelow = this.openedEnd;
 
     const ends = all.map(({ buffer }) => buffer.takenEnd);
     // A numbered share cannot be routed again, so its sequences keep the old partitions.
@@ -75,7 +87,7 @@ export class TopicName {
       if (isNumberedShare !== true) continue;
       ends[position] = Math.max(ends[position] ?? 0, (sequence as number) + recordCount);
     }
-    const before = this.#progress ?? opening.progress ?? atFirst(opening);
+    const before = this.#progress ?? this.#progressAtOpening;
     const progress = progressOver(binding.name, this.#name, before, ends);
     await this.#storeDespiteOutages(progress);
 
@@ -85,20 +97,9 @@ export class TopicName {
     return all.length;
   }
 
-  /**
-   * Gives an append the next sequence, unless it has one.
-   * @throws LogError INVALID_ARGUMENT if it is unclear whether the append is a repeat
-   */
+  /** Gives an append the next sequence, unless it has one. */
   number(append: PendingAppend): void {
     if (append.sequence !== undefined) return;
-    const { progress } = this.#writers.first.session.firstOpening as OpenNameResponse;
-    if (this.wasAsked && progress !== null && progress.storedBelow < this.openedEnd) {
-      throw invalid(
-        `the last run of "${this.#name}" did not end cleanly, so some partitions have records ` +
-          "beyond lastSequence, and an append without a sequence may be one of them",
-        "give each append its number, from lastSequence + 1 on: append(record, { sequence })",
-      );
-    }
     append.sequence = this.#nextSequence;
     this.#nextSequence += append.recordCount;
   }
@@ -109,7 +110,7 @@ export class TopicName {
 
   /** Whether an earlier program has stored the record at this position of the append. */
   has(partition: number, { sequence = 0 }: PendingAppend, at: number): boolean {
-    return sequence + at < endAtOpening(this.#writers.at(partition));
+    return sequence + at < Math.max(this.#repeatsBelow, endAtOpening(this.#writers.at(partition)));
   }
 
   /** Records that a batch was divided, which leaves out the records that are stored. */
@@ -172,7 +173,13 @@ export class TopicName {
 
   async #store(progress: TopicProgress | null, options: CallOptions): Promise<void> {
     const { session } = this.#writers.first;
-    const request = { name: this.#name, holder: session.holder, progress };
+    const isGapless = progress !== null && progress.storedBelow >= this.openedEnd;
+    const inOrder = isGapless && this.#writers.keepsOrder;
+    const request = {
+      name: this.#name,
+      holder: session.holder,
+      progress: progress && { ...progress, inOrder },
+    };
     const limits = { ...options, signal: session.closing };
     const { isFenced } = await callCluster(
       this.#context,
@@ -189,7 +196,13 @@ function endAtOpening({ session }: PartitionWriter): number {
   return session.firstOpening?.nextSequence ?? 0;
 }
 
-/** Returns the progress of a name that has used only partition 0. */
-function atFirst({ nextSequence }: OpenNameResponse): TopicProgress {
-  return { steps: [], storedBelow: nextSequence };
+function hasGaps(name: string, storedBelow: number, end: number): LogError {
+  const message =
+    `"${name}" has no last sequence: its last run has not ended, ` +
+    `and of the records ${storedBelow} to ${end - 1}, some may be missing`;
+  return new LogError("SEQUENCE_CONFLICT", message, {
+    hint:
+      "repeat that import; or append the same records once more, with their numbers " +
+      `from ${storedBelow} on and without reading lastSequence; for other records, take a new name`,
+  });
 }

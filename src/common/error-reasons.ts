@@ -13,6 +13,8 @@ export type ErrorReason =
   | "deletedLogId"
   /** The TLS handshake failed for another reason than a closed connection. */
   | "noTls"
+  /** A key of the batch belongs in another partition of a topic with `key.routing=hash`. */
+  | "strayKey"
   /** The error wraps an unexpected exception, for example from a bug. `LogError.from` sets this. */
   | "unexpected";
 

@@ -77,6 +77,12 @@ export const PROBLEM_KINDS = {
       "delete keys, or a compacted log that nobody needs, or put new keys into a log with " +
       "key.index: above the limit, this node refuses reads and conditions by key in this log",
   },
+  keysUnverified: {
+    severity: "warning",
+    fix:
+      "remove that cause, or give the topic key.routing=any: " +
+      "until then, an append of a key to another partition than that of its hash may wait",
+  },
   linkSlow: {
     severity: "warning",
     fix: "see what fills this node's network link: for now it leaves the leadership to the others",

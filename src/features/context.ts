@@ -1,10 +1,12 @@
 import type { LogId } from "../common/log-id.ts";
 import type { LogContext } from "../replica/log-context.ts";
+import type { ReadApi } from "../replica/reads/read-api.ts";
 import type { ReplicaContext } from "../replica/replica-context.ts";
 import type { PayloadCipher } from "../storage/encryption/payload-cipher.ts";
 import type { RemoteStore } from "../storage/remote/remote-store.ts";
 import type { NodeBudgets } from "./budgets.ts";
 import type { SiblingLog } from "./holds/consumers.ts";
+import type { KeyRoutingApi } from "./keys/keys-api.ts";
 import type { EmbeddedState } from "./state-machine/embedded-state.ts";
 
 /** What the environment of a node offers only to features. */
@@ -26,8 +28,16 @@ export interface LocalLogContext extends LogContext, FeatureSurroundings {
   readonly whyUnreadable: (id: LogId) => string | undefined;
   /** Returns this node's copy of the log `id`, or undefined if that log is not open. */
   readonly neighbour: (id: LogId) => SiblingLog | undefined;
+  /** Returns the records of the log `id` and what is known of their keys, if that log is open. */
+  readonly keysOf: (id: LogId) => SiblingKeys | undefined;
   /** Returns the guard that decides whether this node may delete in the remote store. */
   readonly storeOwner: () => StoreOwnership;
+}
+
+/** What the partitions of a topic ask each other on one node. */
+export interface SiblingKeys {
+  readonly reader: ReadApi;
+  readonly keyRouting: Pick<KeyRoutingApi, "stray">;
 }
 
 /** The objects that the features of a recovered log share. */

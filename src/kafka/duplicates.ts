@@ -1,4 +1,5 @@
 import { Offset } from "../common/brand.ts";
+import { reasonOf } from "../common/error-reasons.ts";
 import { copyError, LogError } from "../common/errors.ts";
 import { kafkaSequence } from "../common/kafka-sequence.ts";
 import type { LogApi } from "../node/node-api.ts";
@@ -51,6 +52,7 @@ export function refusalOfBatch(
   producer: KafkaProducer | undefined,
   error: LogError,
 ): LogError | KafkaError {
+  if (reasonOf(error) === "strayKey") return new KafkaError("INVALID_RECORD", error.message);
   if (producer === undefined || error.code !== "SEQUENCE_CONFLICT") return error;
 
   const known = log.recoveredReplica?.positions.find("kafkaProducer", String(producer.id));

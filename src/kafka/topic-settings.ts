@@ -12,7 +12,7 @@ import type { NodeApi } from "../node/node-api.ts";
 import {
   compacts,
   deletes,
-  KAFKA_TOPIC_CHANGES,
+  kafkaTopicChanges,
   type LogSettings,
   MIN_FITTED_SEGMENT_BYTES,
   MIN_PURGE_MS,
@@ -61,7 +61,7 @@ const KEEP_ALL: Changes = {
  */
 export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Partial<LogSettings> {
   const defaults = topicDefaults(node);
-  const changes: Changes = { ...KAFKA_TOPIC_CHANGES, ...changesOf(given, defaults, node) };
+  const changes: Changes = { ...topicChanges(node), ...changesOf(given, defaults, node) };
   // Without a remote store, the copy of a tiered topic keeps all its records on the nodes.
   if (changes.remoteStorageEnable === true && !node.catalogue.hasRemoteStore()) {
     changes.remoteStorageEnable = false;
@@ -70,7 +70,11 @@ export function logSettingsOf(given: readonly TopicSetting[], node: NodeApi): Pa
 }
 
 function topicDefaults(node: NodeApi): LogSettings {
-  return { ...node.catalogue.defaultSettings(), ...KAFKA_TOPIC_CHANGES };
+  return { ...node.catalogue.defaultSettings(), ...topicChanges(node) };
+}
+
+function topicChanges(node: NodeApi): Changes {
+  return kafkaTopicChanges(node.defaultLog.status().clusterVersion);
 }
 
 /**
@@ -106,6 +110,8 @@ export function changesOf(
     const isReset = operation === OPERATION.delete;
     // MirrorMaker resets every setting that its source leaves at the default, also unknown ones.
     if (isReset && name === undefined) continue;
+    // The default depends on who has created the topic, and the other one would break its programs.
+    if (isReset && name === "keyRouting") continue;
 
     try {
       if (name !== undefined) {

@@ -22,7 +22,6 @@ import { remoteLogOf } from "../features/remote-storage/open-remote-log.ts";
 import { RemoteTier } from "../features/remote-storage/remote-tier.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
 import { DueWork } from "../features/short-runs/due-work.ts";
-import { type HeaderCheck, headerCheckOf } from "../features/state-machine/embedded-state.ts";
 import { StateMachine } from "../features/state-machine/state-machine.ts";
 import type { StateMonitor } from "../features/state-machine/state-monitor.ts";
 import { TopicSettings } from "../features/topics/topic-settings.ts";
@@ -39,7 +38,6 @@ import { StaggeredTimeouts } from "./named-logs/staggered-timeouts.ts";
 
 /** A replica with every feature that a log can turn on. */
 export class FullReplica extends Replica implements ReplicaApi {
-  readonly checkHeaders: HeaderCheck | undefined;
   readonly stateLag: StateMonitor | undefined;
   readonly sources: SourceLogs;
   readonly consumers: StoredConsumers;
@@ -65,13 +63,12 @@ export class FullReplica extends Replica implements ReplicaApi {
 
     const state = new StateMachine(context, this);
     this.stateLag = state.monitor;
-    this.checkHeaders = headerCheckOf(context.embedded);
 
     this.keys = new Keys(context, reader, () => truncation.wake());
     const { compacted: compactedKeys, indexed } = this.keys;
     const compaction = new Compaction(context, this, compactedKeys, state.stopped);
 
-    this.keyRouting = new KeyRouting(context);
+    this.keyRouting = new KeyRouting(context, this);
     const topic = new TopicSettings(context, this);
     const tier = new RemoteTier(context, { proposals, settings: topic }, () => truncation.wake());
 
@@ -80,6 +77,7 @@ export class FullReplica extends Replica implements ReplicaApi {
     const parts = {
       compactedKeys,
       compactor,
+      keyVerifier: this.keyRouting.verifier,
       purges,
       queues,
       stoppedState: state.stopped,
@@ -95,6 +93,7 @@ export class FullReplica extends Replica implements ReplicaApi {
       new LogEncryption(context, this),
       topic,
       this.keyRouting,
+      this.keyRouting.verifier,
       this.sources,
       holds,
       state,

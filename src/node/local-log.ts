@@ -56,6 +56,7 @@ export interface LogHost {
   readonly rangeOf: (logId: LogId) => ReadRange | undefined;
   readonly isDeleted: (logId: LogId) => boolean;
   readonly neighbour: LocalLogContext["neighbour"];
+  readonly keysOf: LocalLogContext["keysOf"];
   readonly storeOwner: LocalLogContext["storeOwner"];
   readonly whyUnreadable: LocalLogContext["whyUnreadable"];
   fail(thrown: unknown): void;
@@ -122,6 +123,7 @@ export class LocalLog implements LogApi {
       defaultLog,
       budgets: host.budgets,
       neighbour: host.neighbour,
+      keysOf: host.keysOf,
       storeOwner: host.storeOwner,
       whyUnreadable: host.whyUnreadable,
       stopped: this.#stopping.signal,

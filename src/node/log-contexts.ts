@@ -25,6 +25,7 @@ export interface LogParts
     | "budgets"
     | "defaultLog"
     | "fail"
+    | "keysOf"
     | "neighbour"
     | "stopped"
     | "storeOwner"
@@ -104,6 +105,7 @@ export function logContext(deps: NodeDependencies, parts: LogParts): LocalLogCon
     metrics,
     stopped: parts.stopped,
     neighbour: parts.neighbour,
+    keysOf: parts.keysOf,
     storeOwner: parts.storeOwner,
     whyUnreadable: parts.whyUnreadable,
     fail,

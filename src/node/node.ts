@@ -175,6 +175,7 @@ export class LogNode implements NodeApi {
         return id !== DEFAULT_LOG.id && catalogue !== undefined && hasDeleted(catalogue, id);
       },
       neighbour: (id) => this.find(id)?.recoveredReplica?.consumers,
+      keysOf: (id) => this.find(id)?.recoveredReplica,
       storeOwner: () => this.#storeOwner,
       whyUnreadable: (id) => whyUnreadable(this.#default, id, this.find(id)?.recoveredReplica),
       fail: (thrown) => this.#halt(thrown),

@@ -3,6 +3,7 @@ import type { FrameBlock } from "../common/frame.ts";
 import type { Problem } from "../common/problems.ts";
 import type { UnfitCause } from "../raft/index.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
+import type { CheckedBatch } from "./appends/append-api.ts";
 import { type KeyLookup, NO_KEYS } from "./appends/key-lookup.ts";
 import type { Cipher } from "./cipher.ts";
 import type { Cleaner, RetentionPolicy } from "./truncation/retention-policy.ts";
@@ -60,6 +61,11 @@ export interface Feature {
    * @throws LogError if the log must not get these settings
    */
   checkSettings?(changes: Partial<LogSettings>, decides: boolean): void;
+  /**
+   * Returns an error if the log must not get this batch, whichever port it has come through. The
+   * leader asks in the order of the log, and has applied all entries of earlier leaders by then.
+   */
+  checkAppend?(batch: CheckedBatch): LogError | undefined;
   readonly retention?: RetentionPolicy;
   readonly cleaner?: Cleaner;
   readonly cipher?: Cipher;
@@ -73,6 +79,7 @@ export class Features {
   cleaners: readonly Cleaner[] = [];
   cipher: Cipher | undefined;
   keys: KeyLookup = NO_KEYS;
+  #appendCheckers: readonly Feature[] = [];
 
   /** Must be called before the replica starts. */
   use(features: readonly Feature[]): void {
@@ -81,5 +88,14 @@ export class Features {
     this.cleaners = features.flatMap(({ cleaner }) => cleaner ?? []);
     this.cipher = features.find(({ cipher }) => cipher)?.cipher;
     this.keys = features.find(({ keys }) => keys)?.keys ?? NO_KEYS;
+    this.#appendCheckers = features.filter((feature) => feature.checkAppend !== undefined);
+  }
+
+  checkAppend(batch: CheckedBatch): LogError | undefined {
+    for (const feature of this.#appendCheckers) {
+      const refusal = feature.checkAppend?.(batch);
+      if (refusal !== undefined) return refusal;
+    }
+    return undefined;
   }
 }

@@ -1,9 +1,10 @@
 import type { LogIndex, NodeId, Offset } from "../common/brand.ts";
+import type { LogError } from "../common/errors.ts";
 import type { BatchRun } from "../common/scene/scene.ts";
 import type { LogTerms, RaftStatus } from "../raft/index.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { FilePiece, FileWanted } from "../transport/peer-transport.ts";
-import type { AppendApi } from "./appends/append-api.ts";
+import type { AppendApi, CheckedBatch } from "./appends/append-api.ts";
 import type { MembersApi, TransferApi } from "./members/members-api.ts";
 import type { ReadApi } from "./reads/read-api.ts";
 
@@ -16,6 +17,8 @@ export interface PlainReplicaApi {
   readonly transfer: TransferApi;
   readonly fitness: FitnessApi;
   readonly fileServer: FileServerApi;
+  /** Returns the error with which a feature would refuse this batch. `proposals` asks it too. */
+  checkAppend(batch: CheckedBatch): LogError | undefined;
   /** Returns the terms of all entries in the log. */
   terms(): LogTerms;
   /** Returns the record offsets of the newest entries from index `from` on, for the web page. */

@@ -83,6 +83,7 @@ export interface ProposedEntry extends Proposal, StampInput {
   /** Called once with the outcome. Undefined for entries that nobody waits for. */
   readonly settle: AppendCallback | undefined;
   readonly expect?: Expectation | undefined;
+  readonly rights?: readonly string[] | undefined;
   readonly span?: AppendSpan | undefined;
   readonly onStamp?: ((timestamp: number) => void) | undefined;
 }

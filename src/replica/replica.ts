@@ -6,6 +6,7 @@ import { decodeStateImage, type LogState } from "../statemachine/log-state.ts";
 import type { LogSettings } from "../statemachine/settings.ts";
 import type { Checkpoint } from "../storage/types.ts";
 import type { FetchAnswer, FetchRequest } from "../transport/peer-transport.ts";
+import type { CheckedBatch } from "./appends/append-api.ts";
 import { LeaderDuties } from "./appends/leader-duties.ts";
 import { ProposalQueue } from "./appends/proposals.ts";
 import { Applier } from "./applier.ts";
@@ -232,6 +233,10 @@ export class Replica implements PlainReplicaApi {
     }
 
     this.truncation.checkRetention();
+  }
+
+  checkAppend(batch: CheckedBatch): LogError | undefined {
+    return this.features.checkAppend(batch);
   }
 
   saveCommit(): boolean {

@@ -30,6 +30,11 @@ export class Settings implements SettingsApi {
     return this.#changing !== undefined;
   }
 
+  /** The newest settings that this leader has proposed, until they are applied. */
+  get proposed(): LogSettings | undefined {
+    return this.#changing;
+  }
+
   async change(changes: Partial<LogSettings>): Promise<LogSettings> {
     this.#checkFeatures(changes, this.#proposals.open);
     return this.propose(changes);

@@ -6,12 +6,13 @@ import { partitionOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import { logsOfTopic } from "../common/topics.ts";
 import type { LogApi, NodeApi } from "../node/node-api.ts";
-import { areSameSettings, type LogSettings } from "../node/settings-api.ts";
+import { areSameSettings, type LogSettings, withKeyRouting } from "../node/settings-api.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../wire/settings-fields.ts";
 import { confirmedLogs } from "./confirmation.ts";
 import type { ServiceContext } from "./context.ts";
 import { refuseDeletion } from "./deleting-changes.ts";
+import { awaitKeyRouting, isUnsettled, switchToHash } from "./hash-routing.ts";
 
 /**
  * How long a change waits for the other partitions to copy the settings of partition 0. Their
@@ -26,10 +27,11 @@ const PARTITIONS_POLL_MS = 50;
  * @param refusesDeletion whether to refuse a change that deletes records at once
  */
 export async function changeTopicSettings(
-  { clock, log, node, scheduler }: ServiceContext,
+  context: ServiceContext,
   changes: Partial<LogSettings>,
   refusesDeletion = false,
 ): Promise<LogSettings> {
+  const { clock, log, node, scheduler } = context;
   if (partitionOf(log.name).partition > 0) throw noOwnSettings(log.name);
 
   const { proposals, settings } = log.replica();
@@ -41,7 +43,7 @@ export async function changeTopicSettings(
     await refuseDeletion(partitions, { ...current, ...changes }, clock.wallMs());
   }
 
-  const changed = await settings.change(changes);
+  const changed = await changeFirstPartition(context, changes);
   const untilMs = clock.nowMs() + PARTITIONS_TIMEOUT_MS;
   if (isDefaultLog(log)) return changed;
 
@@ -88,6 +90,29 @@ export async function changeTopicSettings(
   }
 }
 
+/** The switch to `hash` comes first, so that nothing has changed if it is refused. */
+async function changeFirstPartition(
+  context: ServiceContext,
+  changes: Partial<LogSettings>,
+): Promise<LogSettings> {
+  const { proposals, settings } = context.log.replica();
+  const { keyRouting, ...others } = changes;
+  if (keyRouting === "hash") {
+    if (proposals.open) settings.check(changes);
+    await switchToHash(context);
+    return settings.change(others);
+  }
+
+  const changed = await settings.change({
+    ...others,
+    ...(keyRouting !== undefined && withKeyRouting(keyRouting)),
+  });
+  if (!isUnsettled(context.log)) return changed;
+  // The caller should learn the result. If the verification takes longer, it sees `auto`.
+  await awaitKeyRouting(context);
+  return settings.current() ?? changed;
+}
+
 /**
  * Validates the changes as {@link changeTopicSettings} would, without making them. It works on any
  * node.
@@ -118,7 +143,8 @@ function furtherPartitions(node: NodeApi, log: LogApi): readonly LogApi[] {
 }
 
 export function toWireSettings(settings: Partial<LogSettings>): WireLogSettings {
-  const { minCleanableDirtyRatio: ratio, ...same } = settings;
+  const { keyPartitions: _partitions, keyVerification: _verification, ...shown } = settings;
+  const { minCleanableDirtyRatio: ratio, ...same } = shown;
   const millionths = ratio === undefined ? undefined : Math.round(ratio * MILLION);
   // This does not compile if `admin.proto` lacks a setting.
   const fields: Pick<WireLogSettings, keyof typeof same> = same;

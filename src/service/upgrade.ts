@@ -1,8 +1,10 @@
 import { LogError } from "../common/errors.ts";
 import { sleep } from "../common/scope.ts";
-import type { NodeApi } from "../node/node-api.ts";
+import { topicOf } from "../common/topics.ts";
+import type { LogApi, NodeApi } from "../node/node-api.ts";
 import type { UpgradeRequest, UpgradeResponse } from "../wire/messages/admin-messages.ts";
 import type { ServiceContext } from "./context.ts";
+import { isUnsettled } from "./hash-routing.ts";
 
 /**
  * How long one call waits for the named logs. It is shorter than a client's usual timeout, so that
@@ -16,7 +18,7 @@ const NAMES_SHOWN = 10;
 
 /**
  * Raises the cluster version of the default log, and waits until the leaders of the named logs have
- * followed it (docs/internals/logs.md).
+ * followed it (docs/internals/logs.md), and have chosen their `key.routing`.
  * @throws LogError UNAVAILABLE naming the logs that were not raised in time
  */
 export async function upgrade(
@@ -28,10 +30,22 @@ export async function upgrade(
   const deadlineMs = clock.nowMs() + TIMEOUT_MS;
   for (;;) {
     const names = await logsBelow(node, clusterVersion);
-    if (names.length === 0) return { clusterVersion };
-    if (signal.aborted || clock.nowMs() >= deadlineMs) throw notRaised(clusterVersion, names);
+    const isOver = signal.aborted || clock.nowMs() >= deadlineMs;
+    if (names.length > 0 && isOver) throw notRaised(clusterVersion, names);
+
+    const unverifiedTopics = topicsOf(node, isUnsettled);
+    if (names.length === 0 && (isOver || unverifiedTopics.length === 0)) {
+      const isAny = (log: LogApi) => log.recoveredReplica?.keyRouting.isAny === true;
+      return { clusterVersion, topicsWithAnyRouting: topicsOf(node, isAny), unverifiedTopics };
+    }
     await sleep(scheduler, CHECK_EVERY_MS);
   }
+}
+
+/** Returns the topics of which a partition on this node passes the test. */
+function topicsOf(node: NodeApi, test: (log: LogApi) => boolean): string[] {
+  const logs = node.logs().filter((log) => !log.deleted.aborted && test(log));
+  return [...new Set(logs.map(({ name }) => topicOf(name)))];
 }
 
 /** Returns the names of the named logs that have not reached `version` on this node. */

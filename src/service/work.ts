@@ -228,9 +228,12 @@ class WorkStream implements WorkerStream {
       });
     }
 
-    const { name } = this.#context.log;
-    if (!grants(this.#call.rights ?? ALL_RIGHTS, "append", name)) throw denied("append", name);
-    this.#context.log.recoveredReplica?.checkHeaders?.(outcome.results.payload, this.#call.rights);
+    const { log } = this.#context;
+    const { rights = ALL_RIGHTS } = this.#call;
+    if (!grants(rights, "append", log.name)) throw denied("append", log.name);
+    // A round appends the results of many jobs together, so it could not refuse those of one.
+    const refusal = log.recoveredReplica?.checkAppend({ payload: outcome.results.payload, rights });
+    if (refusal !== undefined) throw refusal;
     return outcome;
   }
 

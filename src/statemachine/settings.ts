@@ -1,3 +1,5 @@
+import { SINCE_VERSION } from "../common/cluster-version.ts";
+import { isCount } from "../common/json-fields.ts";
 import {
   type LogSettings as PublicSettings,
   MAX_KAFKA_MESSAGE_BYTES,
@@ -10,7 +12,19 @@ import {
 type Stored<Value> = Value extends null ? undefined : Value;
 
 /** The settings that a `control: settings` entry contains. Here, undefined means unlimited. */
-export type LogSettings = { readonly [Name in SettingName]: Stored<PublicSettings[Name]> };
+export type LogSettings = {
+  readonly [Name in SettingName]: Stored<PublicSettings[Name]>;
+} & KeyState;
+
+/** What the nodes store beside `keyRouting`, and copy with it. No caller sees or sets it. */
+type KeyState = {
+  /** The number of partitions for which the keys are verified, or are being verified. */
+  readonly keyPartitions?: number | undefined;
+  /** Identifies the verification that is running. Meanwhile no partition takes a stray key. */
+  readonly keyVerification?: number | undefined;
+};
+
+const KEY_STATE = ["keyPartitions", "keyVerification"] as const;
 
 /** The trace event `settings.applied` begins with these. The others follow as in the table. */
 const TRACED_FIRST: readonly SettingName[] = [
@@ -45,11 +59,15 @@ export function settingsFrom(valueOf: (setting: Setting) => unknown): LogSetting
 export const DEFAULT_LOG_SETTINGS: LogSettings = settingsFrom((setting) => setting.default);
 
 /**
- * The settings that a topic created by a Kafka client has on top of the node's defaults.
+ * Returns the settings that a topic created by a Kafka client has on top of the node's defaults.
  * Compaction always keeps the last record of such a topic, because Kafka clients that restore
- * their state from a topic read until they get the record at the last offset.
+ * their state from a topic read until they get the record at the last offset. Its keys may be in
+ * any partition, because Kafka Streams places them itself.
  */
-export const KAFKA_TOPIC_CHANGES: Partial<LogSettings> = { compactionKeepLastRecord: true };
+export function kafkaTopicChanges(clusterVersion: number): Partial<LogSettings> {
+  const keyRouting = clusterVersion >= SINCE_VERSION.keyRouting ? "any" : "auto";
+  return { compactionKeepLastRecord: true, keyRouting };
+}
 
 export function compacts({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): boolean {
   return cleanupPolicy !== "delete";
@@ -58,6 +76,23 @@ export function compacts({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">):
 /** Whether the nodes know the newest record of each key, because of compaction or `key.index`. */
 export function looksUpKeys(settings: Pick<LogSettings, "cleanupPolicy" | "keyIndex">): boolean {
   return compacts(settings) || settings.keyIndex;
+}
+
+/** Whether the stored keys must be verified before it is known which `key.routing` a topic has. */
+export function awaitsKeyRouting(settings: LogSettings): boolean {
+  const isUndecided = settings.keyRouting === "auto" && looksUpKeys(settings);
+  return isUndecided || settings.keyVerification !== undefined;
+}
+
+/**
+ * Returns the changes that set `key.routing`, and end a verification.
+ * @param keyPartitions for `hash`, the number of partitions in which no key is stray
+ */
+export function withKeyRouting(
+  keyRouting: LogSettings["keyRouting"],
+  keyPartitions?: number,
+): Partial<LogSettings> {
+  return { keyRouting, keyPartitions, keyVerification: undefined };
 }
 
 export function deletes({ cleanupPolicy }: Pick<LogSettings, "cleanupPolicy">): boolean {
@@ -104,23 +139,39 @@ export function settingsFields(settings: LogSettings): Readonly<Record<string, u
     const isUnused = isSparse === true && settings[name] === DEFAULT_LOG_SETTINGS[name];
     if (!isUnused && settings[name] !== undefined) fields[name] = settings[name];
   }
-  return fields;
+
+  for (const name of KEY_STATE) if (settings[name] !== undefined) fields[name] = settings[name];
+  return Object.fromEntries(Object.entries(fields).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /**
  * Reads settings from the fields of an entry. Missing settings get their defaults.
  * @returns the settings, or the name of the first field with an invalid value
  */
-export function settingsOf(fields: Readonly<Record<string, unknown>>): LogSettings | SettingName {
+export function settingsOf(
+  fields: Readonly<Record<string, unknown>>,
+): LogSettings | keyof LogSettings {
   if (fields["segmentBytes"] === undefined) return "segmentBytes";
   const invalid = SORTED.find(
     (one) => fields[one.name] !== undefined && !isValid(one, fields[one.name]),
   );
-  return invalid?.name ?? settingsFrom((one) => fields[one.name] ?? one.default);
+  if (invalid !== undefined) return invalid.name;
+
+  const stored = KEY_STATE.filter((name) => fields[name] !== undefined);
+  return (
+    stored.find((name) => !isCount(fields[name])) ?? {
+      ...settingsFrom((one) => fields[one.name] ?? one.default),
+      ...Object.fromEntries(stored.map((name) => [name, fields[name]])),
+    }
+  );
 }
 
 export function areSameSettings(a: LogSettings, b: LogSettings): boolean {
-  return SETTINGS.every(({ name }) => a[name] === b[name]);
+  return hasSameKeyRouting(a, b) && SETTINGS.every(({ name }) => a[name] === b[name]);
+}
+
+export function hasSameKeyRouting(a: LogSettings, b: LogSettings): boolean {
+  return a.keyRouting === b.keyRouting && KEY_STATE.every((name) => a[name] === b[name]);
 }
 
 /** Returns one line that says why these settings cannot be proposed, or undefined if they can. */

@@ -148,7 +148,9 @@ describe("a log with partitions, whose name begins with a dash", () => {
     });
   });
 
-  it("is extended only with --yes once it has keys", async () => {
+  it("is extended only with key.routing=any and --yes once it has keys", async () => {
+    expect(await run("log extend people --partitions 4 --yes", 3)).toContain("#move-a-topic");
+    await run("config set key.routing=any --log people");
     expect(await run("log extend people --partitions 4", 3)).toContain("--partitions 4 --yes");
     await run("log extend people --partitions 4 --yes");
   });

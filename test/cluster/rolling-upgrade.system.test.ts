@@ -115,7 +115,7 @@ describe("a cluster of the last release", () => {
     expect(await versions()).toEqual([LAST_RELEASE.clusterVersion]);
     await using upgraded = await present.connect({ endpoints: cluster.endpoints });
     const reached = await underLoad(clients, () => upgraded.admin.upgrade());
-    expect(reached).toEqual({ clusterVersion: CLUSTER_VERSION });
+    expect(reached).toMatchObject({ clusterVersion: CLUSTER_VERSION, topicsWithAnyRouting: [] });
     await eventually("every log on every node has reached the newest version", async () =>
       (await versions()).every((version) => version === CLUSTER_VERSION),
     );

@@ -110,15 +110,19 @@ describe("a topic with partitions", () => {
   it("does not grow if it has records, and is compacted or has a key index", async () => {
     const { admin, cluster, follower, logs } = await started();
     await cluster.kafka.createTopic("plain");
-    await cluster.kafka.createTopic("compacted", { cleanupPolicy: "compact" });
+    await cluster.kafka.createTopic("compacted", { cleanupPolicy: "compact", keyRouting: "any" });
     await cluster.kafka.createTopic("indexed", { keyIndex: true });
     for (const name of await logs()) {
       const caller = cluster.kafka.connect(await cluster.kafka.leaderOf(name));
       expect(await cluster.result(produce(caller, batchOf(["a"]), name))).toBe(0);
     }
 
-    for (const name of ["compacted", "indexed"]) {
-      const message = expect.stringContaining(`balsa log extend ${name} --partitions 2 --yes`);
+    const advice = {
+      compacted: "balsa log extend compacted --partitions 2 --yes",
+      indexed: "#move-a-topic",
+    };
+    for (const [name, text] of Object.entries(advice)) {
+      const message = expect.stringContaining(text);
       const refusal = { error: "POLICY_VIOLATION", message };
       expect(await admin.askToExtend(name, 2, true)).toMatchObject(refusal);
       expect(await admin.askToExtend(name, 2)).toMatchObject(refusal);
@@ -203,7 +207,10 @@ describe("the first use of a topic", () => {
     expect(await admin.describe("b", false, 3)).toMatchObject(led);
     expect(await logs()).toEqual(["a@0", "a@1", "b@0", "b@1"]);
     const { settings } = (await cluster.leader()).named("a@1")?.replica() ?? {};
-    expect(settings?.current()?.compactionKeepLastRecord).toBe(true);
+    expect(settings?.current()).toMatchObject({
+      compactionKeepLastRecord: true,
+      keyRouting: "any",
+    });
     cluster.kafka.topics.partitions = MAX_LOGS - 1;
     expect((await follower.describe("large", true)).error).toBe("POLICY_VIOLATION");
   });

@@ -57,6 +57,7 @@ export function testContext(given: Given = {}): LocalLogContext {
     metrics: new RuntimeMetrics(new NodeMetrics(), clock),
     stopped: new AbortController().signal,
     neighbour: () => undefined,
+    keysOf: () => undefined,
     whyUnreadable: () => undefined,
     fail: (thrown) => {
       throw thrown;

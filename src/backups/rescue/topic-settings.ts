@@ -10,7 +10,9 @@ import {
   compacts,
   deletes,
   hasRetention,
+  hasSameKeyRouting,
   type LogSettings,
+  withKeyRouting,
 } from "../../statemachine/settings.ts";
 import type { LogRescue } from "./log-rescue.ts";
 
@@ -95,7 +97,13 @@ export function widestRetention(own: LogSettings, other: LogSettings): LogSettin
     maxCompactionLagMs: largerLimit(own.maxCompactionLagMs, other.maxCompactionLagMs),
     compactionKeepLastRecord: own.compactionKeepLastRecord || other.compactionKeepLastRecord,
   };
-  return { ...own, ...keeping };
+  return { ...own, ...keeping, ...(!hasSameKeyRouting(own, other) && unverified(own, other)) };
+}
+
+/** A partition from before a switch to `hash` may have stray keys, so they are verified again. */
+function unverified(own: LogSettings, other: LogSettings): Partial<LogSettings> {
+  const isAny = own.keyRouting === "any" || other.keyRouting === "any";
+  return withKeyRouting(isAny ? "any" : "auto");
 }
 
 function largerLimit(one: number | undefined, other: number | undefined): number | undefined {

@@ -120,11 +120,20 @@ export const set = defineCommand({
       return { before: current, after: changed, changes: wanted };
     });
 
-    const names = [...SETTING_NAMES.values()].filter((name) => name in changes);
+    const names = [...SETTING_NAMES.values()].filter(
+      (name) => name in changes || (name === "keyRouting" && after[name] !== before[name]),
+    );
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));
     for (const note of notesOn(given, after)) say(`balsa: ${note}`);
+    if (given.keyRouting !== "any" && after.keyRouting === "any" && before.keyRouting !== "any") {
+      say(NOT_HASHED);
+    }
   },
 });
+
+const NOT_HASHED =
+  "balsa: the keys of this topic may be in any partition, so calls by key must name one " +
+  "(docs/reference/keys-and-values.md#keys-in-a-topic)";
 
 interface Row {
   readonly key: string;

@@ -89,7 +89,8 @@ export const extend = defineCommand({
   details:
     "The new partitions are empty, and have the settings of the log. Most keys then go to other\n" +
     "partitions than before. So if the log has records, the command asks on a terminal, and\n" +
-    "otherwise needs --yes. A partition cannot be removed again.",
+    "otherwise needs --yes. With key.routing=hash, the log must be empty.\n" +
+    "A partition cannot be removed again.",
   positionals: { name },
   flags: {
     partitions: { required: true, read: integer(2), describe: "How many it has afterwards" },
@@ -113,6 +114,8 @@ async function confirmExtension(client: Client, topic: string, wanted: number): 
   if (!process.stdin.isTTY || !process.stderr.isTTY) return false;
   const { highWatermark, logStartOffset, partitions } = await client.logs.describe(topic);
   if (highWatermark === logStartOffset || wanted <= (partitions?.length ?? 1)) return false;
+  // The leader refuses that whatever the user says.
+  if ((await client.log(topic).admin.settings()).keyRouting === "hash") return false;
 
   await confirm(
     `With ${wanted} partitions, ${movedKeysText(topic)}. Extend the log?`,

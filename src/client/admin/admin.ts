@@ -100,7 +100,13 @@ export interface Admin extends QueueAdmin {
    * @throws LogError UNAVAILABLE naming the logs that were not raised in time; their leaders raise
    *   them later
    */
-  upgrade(options?: CallOptions): Promise<{ readonly clusterVersion: number }>;
+  upgrade(options?: CallOptions): Promise<{
+    readonly clusterVersion: number;
+    /** The compacted or indexed topics whose keys can be used only by naming a partition. */
+    readonly topicsWithAnyRouting: readonly string[];
+    /** The topics whose keys are still being verified. That goes on by itself. */
+    readonly unverifiedTopics: readonly string[];
+  }>;
   /**
    * Returns the members as the leader knows them. They are marked `unconfirmed` if no majority has
    * answered the leader.

@@ -1,5 +1,6 @@
 import type { Offset } from "../../common/brand.ts";
 import type { CallOptions, NewestRecord } from "../../replica/reads/read-api.ts";
+import type { StrayKey } from "./stray-keys.ts";
 
 /** What both indexes of keys can do: that of a compacted log, and that of `key.index`. */
 export interface KeyFinder {
@@ -63,4 +64,22 @@ export interface KeyList extends KeyFinder {
    * must search the log.
    */
   offsetsOf(prefix: Uint8Array): readonly Offset[] | undefined;
+}
+
+/** What the setting `key.routing` means for one partition. */
+export interface KeyRoutingApi {
+  /**
+   * Whether the topic looks keys up, and a key's hash does not tell its partition. That is also so
+   * for a topic with `auto` in which this node has found a stray key.
+   */
+  readonly isAny: boolean;
+  /** Tells a caller that {@link isAny} has refused how the topic gets one home for each key. */
+  readonly wayOn: string;
+  /** In partition 0, the stray key that this node has found in its last search of the topic. */
+  readonly stray: StrayKey | undefined;
+  /**
+   * On the leader of partition 0, begins the switch to `hash`. Resolves when the applied settings
+   * have `hash`, or show the verification of the stored keys.
+   */
+  requestHash(): Promise<void>;
 }

@@ -7,6 +7,7 @@ import type { RetentionPolicy } from "../../replica/truncation/retention-policy.
 import { decideRetention } from "../../replica/truncation/retention.ts";
 import { deletes } from "../../statemachine/settings.ts";
 import type { CompactedKeys } from "../keys/compacted/compacted-keys.ts";
+import type { KeyVerifier } from "../keys/key-verifier.ts";
 import type { Purges } from "../compaction/purges.ts";
 import type { FeatureContext } from "../context.ts";
 import type { Queues } from "../queues/queues.ts";
@@ -16,6 +17,7 @@ import type { TopicSettings } from "../topics/topic-settings.ts";
 
 interface OtherFeatures {
   readonly compactedKeys: CompactedKeys;
+  readonly keyVerifier: Pick<KeyVerifier, "isRunning">;
   readonly purges: Purges;
   readonly queues: Queues;
   readonly stoppedState: StoppedState;
@@ -71,13 +73,14 @@ export class DueWork implements Feature, RetentionPolicy {
   isOrdering(): boolean {
     const { leader, log } = this.#context;
     const { proposals } = this.#replica;
-    const { purges, stoppedState, topic } = this.#features;
+    const { keyVerifier, purges, stoppedState, topic } = this.#features;
     return (
       (leader.role === "leader" && !proposals.open && !leader.stoppedBy) ||
       proposals.pending > 0 ||
       purges.isOrdering ||
       stoppedState.isSearching ||
       topic.isCopying ||
+      keyVerifier.isRunning ||
       log.segments().at(-2)?.state === "closed"
     );
   }

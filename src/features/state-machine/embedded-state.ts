@@ -1,7 +1,7 @@
 import { crc32 } from "node:zlib";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { ALL_RIGHTS, grants } from "../../common/rights.ts";
+import { grants } from "../../common/rights.ts";
 import type { NodeMetrics } from "../../replica/observers/metrics/metrics.ts";
 import { compacts, type LogSettings } from "../../statemachine/settings.ts";
 import {
@@ -108,25 +108,11 @@ export function settingsRefusal(changes: Partial<LogSettings>): LogError | undef
   );
 }
 
-/**
- * Checks a well-formed batch of a client before it is appended.
- * @throws LogError if it has a header that is reserved in this log
- */
-export type HeaderCheck = (batch: Uint8Array, rights: readonly string[] | undefined) => void;
-
-export function headerCheckOf(state: EmbeddedState | undefined): HeaderCheck | undefined {
-  if (state === undefined) return undefined;
-  return (batch, rights) => {
-    const refusal = batchRefusal(state, batch, rights);
-    if (refusal !== undefined) throw refusal;
-  };
-}
-
 /** Returns an error if a client's batch could pass for a state snapshot, or pause the state. */
-function batchRefusal(
+export function batchRefusal(
   state: EmbeddedState,
   batch: Uint8Array,
-  rights: readonly string[] = ALL_RIGHTS,
+  rights: readonly string[],
 ): LogError | undefined {
   const [header] = stateHeadersIn(batch);
   if (header === undefined) return versionRefusal(state, needsOfBatch(batch), rights);

@@ -1,5 +1,7 @@
+import type { LogError } from "../../common/errors.ts";
 import { type Problem, problemsOf } from "../../common/problems.ts";
 import type { UnfitCause } from "../../raft/index.ts";
+import type { CheckedBatch } from "../../replica/appends/append-api.ts";
 import type { Feature } from "../../replica/feature.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { DeletionInput } from "../../replica/truncation/deletion-plan.ts";
@@ -7,7 +9,12 @@ import type { RetentionPolicy } from "../../replica/truncation/retention-policy.
 import type { RetentionDecision, RetentionInput } from "../../replica/truncation/retention.ts";
 import type { LogSettings } from "../../statemachine/settings.ts";
 import type { FeatureContext } from "../context.ts";
-import { deletesRecords, settingsRefusal, withoutDeletion } from "./embedded-state.ts";
+import {
+  batchRefusal,
+  deletesRecords,
+  settingsRefusal,
+  withoutDeletion,
+} from "./embedded-state.ts";
 import { StateMonitor } from "./state-monitor.ts";
 import { pinnedByState } from "./state-pin.ts";
 import { StoppedState } from "./stopped-state.ts";
@@ -61,6 +68,11 @@ export class StateMachine implements Feature, RetentionPolicy {
   checkSettings(changes: Partial<LogSettings>): void {
     const refusal = this.#context.embedded && settingsRefusal(changes);
     if (refusal !== undefined) throw refusal;
+  }
+
+  checkAppend({ payload, rights }: CheckedBatch): LogError | undefined {
+    const { embedded } = this.#context;
+    return embedded && rights && batchRefusal(embedded, payload, rights);
   }
 
   facts({ settings }: RetentionInput): Partial<RetentionInput> {

@@ -1,3 +1,4 @@
+import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { DEFAULT_LOG, type LogId } from "../../common/log-id.ts";
 import { partitionOf, partitionsOf } from "../../common/partition-name.ts";
 import { type Problem, problemsOf } from "../../common/problems.ts";
@@ -77,7 +78,13 @@ export class TopicSettings implements Feature {
     await source?.catchUp();
     const wanted = source?.state.settings;
     if (wanted === undefined || leader.term !== term || !this.#differ) return;
-    if (this.#obstacle === undefined) await this.#replica.settings.propose(wanted);
+    if (this.#obstacle !== undefined) return;
+
+    // An upgrade may reach partition 0 first.
+    const { keyPartitions, keyRouting, keyVerification } = wanted;
+    const isNew = keyRouting !== "auto" || keyVerification !== undefined;
+    if (isNew && this.#context.state.clusterVersion < SINCE_VERSION.keyRouting) return;
+    await this.#replica.settings.propose({ ...wanted, keyPartitions, keyVerification });
   }
 
   /**

@@ -33,7 +33,12 @@ import {
   type LogDescriptor,
   NO_DELETIONS,
 } from "../../statemachine/catalogue.ts";
-import { badCombination, type LogSettings, settingsProblem } from "../../statemachine/settings.ts";
+import {
+  awaitsKeyRouting,
+  badCombination,
+  type LogSettings,
+  settingsProblem,
+} from "../../statemachine/settings.ts";
 import type { WireIncomingLog } from "../../wire/messages/admin-messages.ts";
 import type { LocalLog } from "../local-log.ts";
 import type {
@@ -318,7 +323,7 @@ export class CatalogueChanges implements CatalogueApi {
       settings.remoteStorageEnable && !this.hasRemoteStore()
         ? "this node has no remote storage: set remote.storage.location on every node first"
         : settingsProblem(settings);
-    if (problem === undefined) return settings;
+    if (problem === undefined) return withFirstRouting(settings, partitions, replica);
 
     const hint =
       "settings that you do not give come from the nodes' configuration; " +
@@ -340,6 +345,17 @@ function canShareEntry(
   if (planned.length === 0) return true;
   const hasRoom = state.catalogue.logs.length + planned.length + partitions < MAX_LOGS;
   return hasRoom && planned.every((log) => topicOf(log.name) !== name);
+}
+
+/** A new topic has no keys to verify. */
+function withFirstRouting(
+  settings: LogSettings,
+  partitions: number,
+  { state }: Replica,
+): LogSettings {
+  const isChosen = awaitsKeyRouting(settings) && state.clusterVersion >= SINCE_VERSION.keyRouting;
+  if (!isChosen && settings.keyRouting !== "hash") return settings;
+  return { ...settings, keyRouting: "hash", keyPartitions: partitions };
 }
 
 function checkNewName(name: string, { state }: Replica): void {

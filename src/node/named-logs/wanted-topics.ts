@@ -3,7 +3,7 @@
 // uses the port for Raft traffic, because the client port would require a permission that nodes do
 // not have.
 import { LogError } from "../../common/errors.ts";
-import { KAFKA_TOPIC_CHANGES } from "../../statemachine/settings.ts";
+import { kafkaTopicChanges } from "../../statemachine/settings.ts";
 import type { Handshake, WantedTopic } from "../../transport/peer-transport.ts";
 import type { LocalLog } from "../local-log.ts";
 import type { CatalogueApi } from "../node-api.ts";
@@ -48,7 +48,8 @@ async function tryToCreate(
   { name, partitions }: WantedTopic,
 ): Promise<string | undefined> {
   try {
-    await catalogue.create(name, KAFKA_TOPIC_CHANGES, { partitions });
+    const changes = kafkaTopicChanges(defaultLog.replica().clusterVersion());
+    await catalogue.create(name, changes, { partitions });
     return undefined;
   } catch (thrown) {
     defaultLog.unexpected(thrown);

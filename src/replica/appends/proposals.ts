@@ -172,6 +172,10 @@ export class ProposalQueue {
       return;
     }
 
+    const refusal = append.type === "data" ? this.#features.checkAppend(append) : undefined;
+    if (refusal?.retryable === true) return this.#refuseForNow(append, refusal);
+    if (refusal !== undefined) return append.settle?.(refusal);
+
     const answer = needsAdmission(append)
       ? (group.checks ??= this.admission.group(group.entries)).admit(append, group.records)
       : undefined;

@@ -73,7 +73,7 @@ export function membersEntry(
 
 export function newEntry(
   type: EntryType,
-  { expect, payload, recordCount, producer, span, onStamp }: AppendBatch,
+  { expect, payload, recordCount, producer, rights, span, onStamp }: AppendBatch,
   settle: AppendCallback | undefined,
   space: Space = "ordinary",
 ): ProposedEntry {
@@ -90,6 +90,7 @@ export function newEntry(
     usesAllowance,
     settle,
     expect,
+    rights,
     span,
     onStamp,
   };

@@ -166,6 +166,10 @@ export type UpgradeRequest = object;
 
 export interface UpgradeResponse {
   readonly clusterVersion: number;
+  /** The compacted or indexed topics with several partitions and key.routing=any. */
+  readonly topicsWithAnyRouting: readonly string[];
+  /** The topics whose keys are still being verified. That goes on without the call. */
+  readonly unverifiedTopics: readonly string[];
 }
 
 export interface MembersRequest {

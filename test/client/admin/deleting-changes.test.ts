@@ -87,7 +87,7 @@ describe("open()", () => {
 });
 
 describe("an extension", () => {
-  it.each([{ cleanupPolicy: "compact" }, {}] as const)(
+  it.each([{ cleanupPolicy: "compact", keyRouting: "any" }, {}] as const)(
     "needs a confirmation once a topic with %o has a record",
     async (settings) => {
       const client = await (await createTestCluster(1, { seed: 1 })).connect();

@@ -9,10 +9,14 @@ const it = alsoOnOpen();
 
 const ALL = ["people@0", "people@1", "people@2"];
 
-async function started(partitions = 3, nodes = 1) {
+async function started(partitions = 3, nodes = 1, keyRouting: "hash" | "any" = "hash") {
   const cluster = await createTestCluster(nodes, { seed: 1 });
   const client = await cluster.connect();
-  const people = await client.logs.create("people", { cleanupPolicy: "compact" }, { partitions });
+  const people = await client.logs.create(
+    "people",
+    { cleanupPolicy: "compact", keyRouting },
+    { partitions },
+  );
   const viewOf = (log: string) => client.log(log).view({ codec: codecs.text });
   const valuesIn = async (log: string) => (await cluster.read({ log })).map(({ value }) => value);
   return { cluster, client, people, viewOf, valuesIn };
@@ -52,7 +56,7 @@ describe("The handle of a topic", () => {
   const REFUSAL = { code: "INVALID_ARGUMENT", hint: expect.stringMatching("people@0 to people@2") };
 
   it("refuses each way to read, which the names of logs.list() allow", async () => {
-    const { client, viewOf } = await started();
+    const { client, viewOf } = await started(3, 1, "any");
     await client.logs.create("single");
     const names = (await client.logs.list()).map(({ name }) => name);
     expect(names).toEqual(["default", ...ALL, "single"]);
@@ -68,7 +72,7 @@ describe("The handle of a topic", () => {
   });
 
   it("refuses its readers once partitions are added", async () => {
-    const { client, cluster, viewOf } = await started(1);
+    const { client, cluster, viewOf } = await started(1, 1, "any");
     await viewOf("people").put("k", "v");
     const handles = READS.map(() => client.log("people"));
     for (const [at, read] of READS.entries()) await read(handles[at] as Log);
@@ -87,7 +91,7 @@ describe("The handle of a topic", () => {
   });
 
   it("refuses a trim, also on a handle that has not heard of the partitions", async () => {
-    const { client, people, valuesIn, viewOf } = await started(1);
+    const { client, people, valuesIn, viewOf } = await started(1, 1, "any");
     await viewOf("people").put("k", "v");
     await client.logs.extend("people", 3, { confirmMovedKeys: true });
     await expect(people.admin.trim(1)).rejects.toMatchObject(REFUSAL);

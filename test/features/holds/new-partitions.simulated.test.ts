@@ -67,6 +67,7 @@ describe("a partition that is added while no member or worker runs", () => {
   it("keeps the values that are jobs from compaction", async () => {
     const { client, cluster, fill, runOnce } = await started({
       cleanupPolicy: "compact",
+      keyRouting: "any",
       segmentMs: 1000,
       maxCompactionLagMs: null,
     });

@@ -11,6 +11,11 @@ import { SmallCluster } from "../../support/small-cluster.ts";
 import { logOn, withMutedLogs, withOldPeers } from "../../support/named-logs.ts";
 
 const OLD_VERSION = 7;
+const UPGRADED = {
+  clusterVersion: CLUSTER_VERSION,
+  topicsWithAnyRouting: [],
+  unverifiedTopics: [],
+};
 const SEEDS = byTier([1], [1, 2, 3, 4, 5]);
 
 /** Founds a cluster with three named logs at the old version, and restarts it with the new one. */
@@ -76,7 +81,7 @@ describe.each(SEEDS)("an upgrade with seed %i", (seed) => {
       values.push(value);
       await cluster.simulation.runFor(20);
     }
-    expect(await upgraded).toEqual({ clusterVersion: CLUSTER_VERSION });
+    expect(await upgraded).toEqual(UPGRADED);
     expect(versions).toEqual(Array.from({ length: 4 }, () => CLUSTER_VERSION));
     await untilAllRaised(cluster, 4);
     for (const id of ids) expect(await cluster.valuesOn("n1", id, values.length)).toEqual(values);
@@ -88,7 +93,7 @@ describe.each(SEEDS)("an upgrade with seed %i", (seed) => {
     const before = leader.catalogue.create("before", {});
     const upgraded = upgradeOn(cluster, leader.nodeId);
     const after = leader.catalogue.create("after", {});
-    expect(await cluster.result(upgraded)).toEqual({ clusterVersion: CLUSTER_VERSION });
+    expect(await cluster.result(upgraded)).toEqual(UPGRADED);
     for (const { id } of await cluster.result(Promise.all([before, after]))) {
       expect(logOn(leader, id)?.status().clusterVersion).toBe(CLUSTER_VERSION);
     }
@@ -109,7 +114,7 @@ describe.each(SEEDS)("an upgrade with seed %i", (seed) => {
     for (const host of others) await restart(cluster, host);
     await untilAllRaised(cluster, 4);
     const again = upgradeOn(cluster, (await cluster.leader()).nodeId);
-    expect(await cluster.result(again)).toEqual({ clusterVersion: CLUSTER_VERSION });
+    expect(await cluster.result(again)).toEqual(UPGRADED);
   });
 
   it("raises the named logs when their leaders are killed meanwhile", async () => {
@@ -141,6 +146,6 @@ describe("an upgrade of a cluster that is lost before its named logs are raised"
     await untilAllRaised(cluster, 4);
     expect(versionsIn(cluster)).toHaveLength(4);
     const again = upgradeOn(cluster, best.nodeId);
-    expect(await cluster.result(again)).toEqual({ clusterVersion: CLUSTER_VERSION });
+    expect(await cluster.result(again)).toEqual(UPGRADED);
   });
 });

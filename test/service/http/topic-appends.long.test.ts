@@ -71,14 +71,13 @@ describe("An append to a topic", () => {
 
 describe("A repeat on a topic", () => {
   it("stores nothing twice under its Idempotency-Key, also after extensions", async () => {
-    const topic = await create(1, { keyIndex: true });
+    const topic = await create(1);
     const send = (id: string, query: string, body: string, node: string, type = {}) =>
       post(urlOf(topic, query, node), body, { ...type, "idempotency-key": id });
     const requests = [
       (node: string) => send("plain", `?key=${MOVING_KEY}`, "a\n", node),
       (node: string) => send("split", "?atomic=false", keyed(60), node, JSON_TYPE),
       (node: string) => send("keyless", "", "a\nb\n", node),
-      (node: string) => send("new", "?key=new&expect-last-key-offset=none", "a\n", node),
     ];
 
     await requests[0]("n1");

@@ -30,7 +30,7 @@ async function populated(own: string): Promise<{ node: SmallCluster; targets: Ta
   const node = await startOneNode({ segmentBytes: 1 << 20 });
   await node.kafka.createTopic("secret-log");
   if (own !== "default") {
-    await node.kafka.createTopic(own, { ...KEEPS_UNPROCESSED, keyIndex: true });
+    await node.kafka.createTopic(own, { ...KEEPS_UNPROCESSED, keyIndex: true, keyRouting: "any" });
   }
   const [mine, secret] = [logNamed(node, own), logNamed(node, "secret-log")];
   for (const { id, name } of logsOf(node)) {

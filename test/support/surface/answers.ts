@@ -125,6 +125,7 @@ const READING_TOPIC = [
   "kv del --log rides a",
   "log copy rides rides-with-readers --dry-run",
   "log copy rides rides-test --without-readers",
+  "config set key.routing=any --log rides",
   "log extend rides --partitions 4 --yes",
 ];
 const READING = [

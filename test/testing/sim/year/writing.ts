@@ -59,7 +59,8 @@ export async function addLog(site: Operator, log: ToldLog): Promise<void> {
   const { logs } = site.client;
   let name = `log-${site.serial()}`;
   if (log.name === DEFAULT_LOG_NAME) {
-    const settings = firstSettings(site);
+    // The story extends its topics, and writes any key to any partition.
+    const settings = { ...firstSettings(site), keyRouting: "any" } as const;
     await site.retry("create a log", () => logs.create(name, settings, { ifNotExists: true }));
     site.note("log created", `${name} ${JSON.stringify(settings)}`);
   } else {

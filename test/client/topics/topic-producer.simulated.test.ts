@@ -120,7 +120,7 @@ describe("A producer on a topic", () => {
     await expect(run(keyed)).rejects.toMatchObject({ code: "CORRUPT", outcome: "failed" });
   });
 
-  it("moves the records without a key that a partition has refused, and keeps the rest", async () => {
+  it("moves the records without a key that a partition has refused, and no others", async () => {
     const { breakPartition, client, run, stored } = await startedTopic();
     const producer = client.log("rides").producer();
     await run(Promise.all([0, 1, 2].map((at) => producer.append({ key: keyIn(at), value: "a" }))));

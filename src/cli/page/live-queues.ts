@@ -1,5 +1,7 @@
-import type { Admin, Client, Log, OpenJob, QueueDetails, QueueInfo } from "../../client/index.ts";
+import { partitionHandle } from "../../client/topics/partition-handle.ts";
+import type { Client, Log, OpenJob, QueueDetails, QueueInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
+import { isSamePartition, namesOnePartition } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import type {
   JobRow,
@@ -9,7 +11,7 @@ import type {
   ShownQueue,
 } from "../../common/scene/queue-page.ts";
 import { systemClock } from "../../common/system-platform.ts";
-import { exactName } from "../../common/partition-name.ts";
+import { topicOf } from "../../common/topics.ts";
 import { type QueueSource, RequestError } from "../../view/server.ts";
 import { leaderErrorOf } from "./request-error.ts";
 
@@ -20,6 +22,14 @@ const READ_BYTES = 64 << 10;
 /** The nodes cut the key of an open job at the same length. */
 const KEY_BYTES = 100;
 const LIMIT = { timeoutMs: 5000 } as const;
+
+/** What one log stores of a queue for one partition of its source. Only there do offsets count. */
+interface Part {
+  readonly queue: QueueInfo;
+  readonly id: number;
+  readonly log: string;
+  readonly partition: number | undefined;
+}
 
 /** Lists and changes the queues of all logs for the web page, through one shared client. */
 export class LiveQueues implements QueueSource {
@@ -32,31 +42,19 @@ export class LiveQueues implements QueueSource {
     this.#mayChange = mayChange;
   }
 
-  page(log: string, { queue, from, filter }: JobsQuery): Promise<QueuePage> {
-    return this.#withAdmin(log, async (admin, client) => {
-      const all = await storedQueues(admin);
-      const queues = all.map(({ id, name, partition }) => {
-        const suffix = partition === undefined ? "" : ` (partition ${partition})`;
-        return { id, name: printable(name ?? `(id ${id})`) + suffix };
+  page(log: string, query: JobsQuery): Promise<QueuePage> {
+    return this.#withClient(log, async (client) => {
+      const { all, gap } = await queuesOfTopic(client, log);
+      const parts = all.flatMap((queue) => partsOf(queue, log));
+      const own = parts.filter((part) => isSamePartition(part.log, log));
+
+      const queues = all.map((queue) => {
+        const part = [...own, ...parts].find((one) => one.queue === queue) as Part;
+        return { id: part.id, log: part.log, name: printable(queue.name ?? `(id ${queue.id})`) };
       });
-      const { name, partition } = all.find(({ id }) => queue === undefined || id === queue) ?? {};
-      const mayChange = this.#mayChange;
-      if (name === undefined) return { queues, mayChange };
-
-      const options = { ...LIMIT, partition, from, filter, maxJobs: JOBS_PER_PAGE };
-      const details = await admin.describeQueue(name, options);
-      const shown = shownQueueOf(details);
-      const reachesUnread = filter === undefined && shown.moreJobsFrom === undefined;
-      if (!reachesUnread || shown.unread === 0) return { queues, shown, mayChange };
-
-      const source = client.log(exactName(details.source ?? log));
-      const room = JOBS_PER_PAGE - shown.jobs.length;
-      const { jobs, moreJobsFrom } = await unreadJobs(source, details, from ?? 0, room);
-      return {
-        queues,
-        shown: { ...shown, jobs: [...shown.jobs, ...jobs], moreJobsFrom },
-        mayChange,
-      };
+      const part = own.find(({ id }) => id === (query.queue ?? id));
+      const shown = part && (await shownQueue(client, part, query));
+      return { queues, shown, gap, mayChange: this.#mayChange };
     });
   }
 
@@ -64,13 +62,15 @@ export class LiveQueues implements QueueSource {
     if (!this.#mayChange) {
       throw new RequestError(403, "this web UI is read-only; `balsa view --manage-queues` is not");
     }
-    await this.#withAdmin(log, async (admin) => {
-      const { name, partition } =
-        (await storedQueues(admin)).find(({ id }) => id === action.queue) ?? {};
-      if (name === undefined) {
+    await this.#withClient(log, async (client) => {
+      const stored = await partitionHandle(client, log).admin.queues(LIMIT);
+      const part = stored
+        .flatMap((queue) => partsOf(queue, log))
+        .find(({ id }) => id === action.queue);
+      if (part?.queue.name === undefined) {
         throw new LogError("INVALID_ARGUMENT", `the log ${log} no longer has this queue`);
       }
-      await change(admin, name, partition, action);
+      await change(client, part.queue.name, part, action);
     });
   }
 
@@ -79,12 +79,12 @@ export class LiveQueues implements QueueSource {
     await client?.close();
   }
 
-  async #withAdmin<T>(log: string, use: (admin: Admin, client: Client) => Promise<T>): Promise<T> {
+  async #withClient<T>(log: string, use: (client: Client) => Promise<T>): Promise<T> {
     this.#client ??= this.#connect();
     let client: Client | undefined;
     try {
       client = await this.#client;
-      return await use(client.log(exactName(log)).admin, client);
+      return await use(client);
     } catch (thrown) {
       if (client === undefined) this.#client = undefined;
       throw leaderErrorOf(thrown, log);
@@ -92,26 +92,58 @@ export class LiveQueues implements QueueSource {
   }
 }
 
-/** The page names jobs by their offsets, so it shows each partition of a source by itself. */
-async function storedQueues(
-  admin: Admin,
-): Promise<readonly (QueueInfo & { partition?: number })[]> {
-  return (await admin.queues(LIMIT)).flatMap<QueueInfo>((queue) => queue.partitions ?? queue);
+/** Lists the whole queues. If another partition fails, it lists what this one has of them. */
+async function queuesOfTopic(
+  client: Client,
+  log: string,
+): Promise<{ readonly all: readonly QueueInfo[]; readonly gap?: string }> {
+  try {
+    return { all: await client.log(topicOf(log)).admin.queues(LIMIT) };
+  } catch (thrown) {
+    if (!namesOnePartition(log)) throw thrown;
+    const all = await client.log(log).admin.queues(LIMIT);
+    return { all, gap: printable(LogError.from(thrown).message) };
+  }
 }
 
-function change(
-  admin: Admin,
-  name: string,
-  partition: number | undefined,
-  action: QueueAction,
-): Promise<unknown> {
+function partsOf(queue: QueueInfo, log: string): readonly Part[] {
+  const rows = queue.partitions ?? [{ id: queue.id, log, partition: undefined }];
+  return rows.map((row) => ({ queue, id: row.id, log: row.log, partition: row.partition }));
+}
+
+/** Only the change of a single job stays in its partition. */
+function change(client: Client, name: string, part: Part, action: QueueAction): Promise<unknown> {
+  const { admin } = client.log(topicOf(part.log));
   if (!("jobs" in action)) {
     return action.verb === "pause" ? admin.pauseQueue(name, LIMIT) : admin.resumeQueue(name, LIMIT);
   }
-  const jobs = action.jobs === "parked" ? action.jobs : [action.jobs];
-  return action.verb === "retry"
-    ? admin.retryJobs(name, jobs, { ...LIMIT, partition })
-    : admin.dropJobs(name, jobs, { ...LIMIT, partition });
+
+  const method = action.verb === "retry" ? "retryJobs" : "dropJobs";
+  if (action.jobs === "parked") return admin[method](name, "parked", LIMIT);
+  const options = { ...LIMIT, partition: part.partition };
+  return partitionHandle(client, part.log).admin[method](name, [action.jobs], options);
+}
+
+/** Returns the counts of the whole queue, and a page of the part's jobs. */
+async function shownQueue(
+  client: Client,
+  { log, partition, queue }: Part,
+  { filter, from }: JobsQuery,
+): Promise<ShownQueue | undefined> {
+  if (queue.name === undefined) return undefined;
+  const options = { ...LIMIT, partition, from, filter, maxJobs: JOBS_PER_PAGE };
+  const details = await partitionHandle(client, log).admin.describeQueue(queue.name, options);
+
+  const summary = { ...summaryOf(queue.partitions ? queue : details), id: details.id };
+  const jobs = details.jobs.map((job) => jobRowOf(job, details));
+  const reachesUnread = filter === undefined && details.moreJobsFrom === undefined;
+  if (!reachesUnread || unreadOf(details) === 0) {
+    return { ...summary, jobs, moreJobsFrom: details.moreJobsFrom };
+  }
+
+  const source = partitionHandle(client, details.source ?? log);
+  const unread = await unreadJobs(source, details, from ?? 0, JOBS_PER_PAGE - jobs.length);
+  return { ...summary, jobs: [...jobs, ...unread.jobs], moreJobsFrom: unread.moreJobsFrom };
 }
 
 /**
@@ -148,25 +180,35 @@ async function unreadJobs(
   return { jobs };
 }
 
-function shownQueueOf(queue: QueueDetails): ShownQueue {
-  const { id, lag, moreJobsFrom, name = "", parked, running, totals, waiting, workers } = queue;
+function summaryOf(queue: QueueInfo): Omit<ShownQueue, "id" | "jobs"> {
+  const { lag, name = "", parked, partitions = [], running, totals, waiting, workers } = queue;
   return {
-    id,
     name: printable(name),
     isPaused: queue.paused,
     isStopped: queue.stopped !== undefined,
     isUnconfirmed: queue.unconfirmed === true,
     lag,
-    unread: lag - running - waiting - parked,
+    unread: unreadOf(queue),
     running,
     waiting,
     parked,
     finished: totals.finished,
     deadLetters: totals.deadLetters,
     workers: workers?.length,
-    jobs: queue.jobs.map((job) => jobRowOf(job, queue)),
-    moreJobsFrom,
+    partitions: partitions.map((row) => {
+      return {
+        id: row.id,
+        log: row.log,
+        partition: row.partition,
+        lag: row.lag,
+        isPaused: row.paused,
+      };
+    }),
   };
+}
+
+function unreadOf({ lag, parked, running, waiting }: QueueInfo): number {
+  return lag - running - waiting - parked;
 }
 
 function jobRowOf(job: OpenJob, { workers }: QueueDetails): JobRow {

@@ -11,17 +11,26 @@ export interface JobsQuery {
   readonly filter?: (typeof JOB_FILTERS)[number] | undefined;
 }
 
+/** A change concerns all partitions of the queue, unless it names a single job. */
 export type QueueChange =
   | { readonly verb: "pause" | "resume" }
   | { readonly verb: "retry" | "drop"; readonly jobs: number | "parked" };
 
 export type QueueAction = QueueChange & { readonly queue: number };
 
+/** A queue has an id of its own for each partition. */
+export interface QueuePlace {
+  readonly log: string;
+  readonly id: number;
+}
+
 /**
  * The server's answer about queues. Control characters in its names, keys and errors are escaped.
  */
 export interface QueuePage {
-  readonly queues: readonly { readonly id: number; readonly name: string }[];
+  readonly queues: readonly (QueuePlace & { readonly name: string })[];
+  /** Why the other partitions are not known. The counts then cover only the requested one. */
+  readonly gap?: string | undefined;
   /** The requested queue, or undefined if the log has no such queue. */
   readonly shown?: ShownQueue | undefined;
   /**
@@ -31,6 +40,13 @@ export interface QueuePage {
   readonly mayChange: boolean;
 }
 
+export interface ShownPartition extends QueuePlace {
+  readonly partition: number;
+  readonly lag: number;
+  readonly isPaused: boolean;
+}
+
+/** The counts are those of the whole queue. The id and the jobs belong to one partition. */
 export interface ShownQueue {
   readonly id: number;
   readonly name: string;
@@ -46,6 +62,8 @@ export interface ShownQueue {
   readonly finished: number;
   readonly deadLetters: number;
   readonly workers?: number | undefined;
+  /** It is empty for a queue without partitions. */
+  readonly partitions: readonly ShownPartition[];
   readonly jobs: readonly JobRow[];
   /** If there are more jobs than `jobs` lists, the offset from which to request the next ones. */
   readonly moreJobsFrom?: number | undefined;

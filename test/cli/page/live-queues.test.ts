@@ -1,6 +1,8 @@
 import { expect, it } from "vitest";
 import { LiveQueues } from "../../../src/cli/page/live-queues.ts";
+import type { QueueChange } from "../../../src/common/scene/queue-page.ts";
 import { createTestCluster } from "../../../src/testing/index.ts";
+import { breakPartition } from "../../support/broken-partition.ts";
 
 it("lists the jobs that were appended while no worker ran, after the open ones", async () => {
   await using cluster = await createTestCluster(3, { seed: 1 });
@@ -32,7 +34,7 @@ it("lists the jobs that were appended while no worker ran, after the open ones",
   expect((await queues.page("default", { filter: "parked" })).shown?.jobs).toHaveLength(1);
 });
 
-it("shows and changes the queue of a topic in one partition at a time", async () => {
+it("changes the whole queue of a topic, and lists the jobs of one partition", async () => {
   await using cluster = await createTestCluster(3, { seed: 1 });
   const client = await cluster.connect();
   const topic = await client.logs.create("rides", {}, { partitions: 2 });
@@ -42,21 +44,44 @@ it("shows and changes the queue of a topic in one partition at a time", async ()
       .producer()
       .appendBatch(Array.from({ length: count }, () => ({ value: "" })));
 
-  await append("rides@0", 1);
-  await append("rides@1", 1);
+  await append("rides@0", 2);
+  await append("rides@1", 2);
   const queue = topic.queue("send");
-  const working = queue.work(() => undefined);
-  while ((await topic.admin.queues())[0]?.totals.finished !== 2);
+  const options = { maxAttempts: 1, onFailure: () => undefined };
+  const working = queue.work(() => Promise.reject(new Error("refused")), options);
+  while ((await topic.admin.queues())[0]?.parked !== 4);
   await queue.close();
   await working;
-  await append("rides@0", 2);
-  await append("rides@1", 3);
+  await append("rides@0", 1);
+  await append("rides@1", 2);
 
   const queues = new LiveQueues(async () => client, true);
   const shownIn = async (log: string) => (await queues.page(log, {})).shown;
-  await queues.act("rides", { verb: "pause", queue: (await shownIn("rides"))?.id ?? 0 });
+  const act = async (log: string, change: QueueChange) =>
+    queues.act(log, { ...change, queue: (await shownIn(log))?.id ?? 0 });
+  const offsetsIn = async (log: string) => (await shownIn(log))?.jobs.map(({ offset }) => offset);
 
-  const unread = (...offsets: number[]) => offsets.map((offset) => ({ offset, state: "unread" }));
-  expect(await shownIn("rides")).toMatchObject({ isPaused: true, jobs: unread(1, 2) });
-  expect(await shownIn("rides@1")).toMatchObject({ isPaused: false, jobs: unread(1, 2, 3) });
+  await act("rides@0", { verb: "pause" });
+  expect((await topic.admin.queues())[0]?.paused).toBe(true);
+  expect(await shownIn("rides@1")).toMatchObject({
+    isPaused: true,
+    lag: 7,
+    parked: 4,
+    partitions: [
+      { log: "rides@0", lag: 3 },
+      { log: "rides@1", lag: 4 },
+    ],
+  });
+
+  await act("rides@1", { verb: "drop", jobs: 0 });
+  expect(await offsetsIn("rides@0")).toEqual([0, 1, 2]);
+  expect(await offsetsIn("rides@1")).toEqual([1, 2, 3]);
+  await act("rides@1", { verb: "drop", jobs: "parked" });
+  expect(await offsetsIn("rides@0")).toEqual([2]);
+
+  using _broken = breakPartition("rides", 1, "CORRUPT");
+  expect(await queues.page("rides@0", {})).toMatchObject({
+    gap: expect.stringContaining("rides@1"),
+    shown: { lag: 1, jobs: [{ offset: 2 }] },
+  });
 });

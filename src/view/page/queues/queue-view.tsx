@@ -1,10 +1,12 @@
 import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 import { DEFAULT_LOG_NAME } from "../../../common/log-id.ts";
+import { isSamePartition } from "../../../common/partition-name.ts";
 import {
   JOB_FILTERS,
   type JobsQuery,
   type QueueChange,
   type QueuePage,
+  type QueuePlace,
   type ShownQueue,
 } from "../../../common/scene/queue-page.ts";
 import { type Answer, failureOf } from "../answers.ts";
@@ -22,7 +24,7 @@ export function QueueView({ viewer }: { readonly viewer: Viewer }) {
   const { shown, source } = viewer;
   if (shown.source !== "live" || !(source instanceof ServedSource)) return null;
   const { log = DEFAULT_LOG_NAME, queue } = shown;
-  const choose = (id: number): void => showLog(viewer, log, "queues", id);
+  const choose = (place: QueuePlace): void => showLog(viewer, place.log, "queues", place.id);
   return <Queues key={`${log} ${queue}`} source={source} log={log} queue={queue} choose={choose} />;
 }
 
@@ -30,7 +32,7 @@ interface QueuesProps {
   readonly source: ServedSource;
   readonly log: string;
   readonly queue: number | undefined;
-  readonly choose: (id: number) => void;
+  readonly choose: (place: QueuePlace) => void;
 }
 
 /**
@@ -62,7 +64,7 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
   );
   if (page === undefined) return <div class="overview">{failure || "Asking the nodes …"}</div>;
 
-  const { mayChange, queues, shown } = page;
+  const { gap, mayChange, queues, shown } = page;
   const send = async ({ id, name }: ShownQueue, change: QueueChange): Promise<void> => {
     const what = `${change.verb} ${targetOf(change, name)}`;
     if (asked.has(what)) return;
@@ -88,10 +90,20 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
   return (
     <div class={error === undefined ? "overview queues" : "overview queues stale"}>
       {failure}
+      {gap !== undefined && (
+        <p role="alert" class="failure">
+          These counts cover only {log}: {gap}
+        </p>
+      )}
       <nav aria-label="Queue" hidden={queues.length === 1 && shown !== undefined}>
-        {queues.map(({ id, name }) => (
-          <button type="button" key={id} aria-pressed={id === shown?.id} onClick={() => choose(id)}>
-            {name}
+        {queues.map((one) => (
+          <button
+            type="button"
+            key={one.name}
+            aria-pressed={one.name === shown?.name}
+            onClick={() => choose(one)}
+          >
+            {one.name}
           </button>
         ))}
       </nav>
@@ -103,6 +115,7 @@ function Queues({ source, log, queue, choose }: QueuesProps) {
       ) : (
         <>
           <Summary queue={shown} act={act} />
+          <Partitions queue={shown} log={log} choose={choose} />
           <div class="job-tools">
             <Pages listing={listing} next={shown.moreJobsFrom} list={setListing} />
             <p role="status" class={outcome.error === undefined ? "quiet" : "failure"}>
@@ -198,12 +211,14 @@ function Summary({ queue, act }: SummaryProps) {
     "dead letters": deadLetters,
     workers,
   };
+  const paused = queue.partitions.filter((one) => one.isPaused).length;
+  const where = isPaused ? "" : ` in ${paused} of ${queue.partitions.length} partitions`;
 
   return (
     <>
       <header>
         <h2>Queue {queue.name}</h2>
-        {isPaused && <span class="verdict warning">paused</span>}
+        {(isPaused || paused > 0) && <span class="verdict warning">paused{where}</span>}
         {queue.isStopped && <span class="verdict critical">stopped; the overview says why</span>}
         {queue.isUnconfirmed && <span class="verdict unknown">no majority confirms this</span>}
         <span class="gap" />
@@ -217,6 +232,11 @@ function Summary({ queue, act }: SummaryProps) {
             <button type="button" onClick={() => act({ verb: isPaused ? "resume" : "pause" })}>
               {isPaused ? "Resume queue" : "Pause queue"}
             </button>
+            {!isPaused && paused > 0 && (
+              <button type="button" onClick={() => act({ verb: "resume" })}>
+                Resume queue
+              </button>
+            )}
             <button
               type="button"
               disabled={parked === 0}
@@ -242,6 +262,26 @@ function Summary({ queue, act }: SummaryProps) {
         ))}
       </p>
     </>
+  );
+}
+
+type PartitionsProps = Pick<QueuesProps, "choose" | "log"> & { readonly queue: ShownQueue };
+
+/** Chooses the partition whose jobs are listed. */
+function Partitions({ queue, log, choose }: PartitionsProps) {
+  return (
+    <nav aria-label="Partition" hidden={queue.partitions.length < 2}>
+      {queue.partitions.map((one) => (
+        <button
+          type="button"
+          key={`${one.log} ${one.id}`}
+          aria-pressed={one.id === queue.id && isSamePartition(one.log, log)}
+          onClick={() => choose(one)}
+        >
+          partition {one.partition}: {numberText(one.lag)} unfinished
+        </button>
+      ))}
+    </nav>
   );
 }
 

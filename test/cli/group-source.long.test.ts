@@ -134,6 +134,9 @@ describe("a Kafka group", () => {
     expect(await said("group seek send --kafka --to end")).toContain("reads mails, default");
     expect(await said("group delete send")).toContain("add --kafka");
     expect(await said("group delete send --kafka --log mails")).toContain("reads other topics");
+    await using operator = await connect(node.address);
+    const forgetting = operator.log("mails").admin.forgetName("kafkaGroup", "send");
+    await expect(forgetting).rejects.toThrow("reads other topics than mails");
     await using client = await connect({ endpoints: node.address, token: "billing" });
     const seeking = client.admin.seekGroup("send", { offset: 0 }, { kafka: true });
     await expect(seeking).rejects.toMatchObject({ code: "PERMISSION_DENIED" });

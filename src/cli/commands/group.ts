@@ -7,7 +7,6 @@ import { givenLog, logNameIn } from "../arguments/log-flag.ts";
 import {
   askGroup,
   askGroups,
-  checkOnlyTopic,
   contextOf,
   isKafkaGroup,
   type ListedGroup,
@@ -331,7 +330,6 @@ export const remove = defineCommand({
   async run(args) {
     const { group, kafka } = args;
     await withLog(args, async (log, client) => {
-      if (kafka) await checkOnlyTopic(client, group, givenLog(args) ?? log.name);
       try {
         await log.admin.forgetName(kafka ? "kafkaGroup" : "group", group);
       } catch (thrown) {

@@ -180,18 +180,6 @@ export async function onlyTopic(client: Client, group: string): Promise<string> 
   );
 }
 
-/** @throws Failure if a command about a named log would delete positions in other logs */
-export async function checkOnlyTopic(client: Client, group: string, log: string): Promise<void> {
-  if (topicOf(log) === DEFAULT_LOG_NAME) return;
-  if ((await positionsOf(client, group)).every((one) => covers(log, one.source))) return;
-  const others = topicOf(log) === log ? "topics" : "logs";
-  throw invalidValue(
-    "--log",
-    `the Kafka group ${printable(group)} reads other ${others} than ${log}`,
-    "with --log default, its positions in all topics are deleted",
-  );
-}
-
 export async function positionsOf(client: Client, group: string): Promise<readonly ListedGroup[]> {
   return (await kafkaPositions(client)).filter(({ name }) => name === group);
 }

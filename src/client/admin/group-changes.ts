@@ -1,5 +1,5 @@
 // This file moves and deletes groups, with their positions in all partitions.
-import { copyError, LogError } from "../../common/errors.ts";
+import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { deletedSource, otherSource, unknownGroup } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
@@ -206,6 +206,7 @@ export async function forgetName(
   options: CallOptions,
 ): Promise<void> {
   const keeper = kind === "kafkaGroup" ? context.forLog(DEFAULT_LOG_NAME) : context;
+  if (kind === "kafkaGroup") await checkOnlyTopic(context, name, options);
   const partitions = await Topic.of(keeper).current(options);
   const found = await placesOf(partitions, kind, name, options);
 
@@ -218,6 +219,24 @@ export async function forgetName(
       return !names.some((one) => one.kind === kind && (one.name ?? stored) === stored);
     });
   });
+}
+
+/** @throws LogError INVALID_ARGUMENT if a call on a named log would delete positions in others */
+async function checkOnlyTopic(log: ClientContext, group: string, call: CallOptions): Promise<void> {
+  const { meansTopic, name } = log.binding;
+  if (topicOf(name) === DEFAULT_LOG_NAME) return;
+
+  const partitions = await Topic.of(log).current(call);
+  const ids = await Promise.all(partitions.map((partition) => logIdOf(partition, call)));
+  const { names } = await confirmedNames(log.forLog(DEFAULT_LOG_NAME), call);
+  const positions = names.filter((one) => one.kind === "kafkaGroup" && one.name === group);
+  if (positions.every(({ source }) => ids.some((id) => id === source?.id))) return;
+
+  throw invalid(
+    `the Kafka group ${JSON.stringify(group)} reads other ` +
+      (meansTopic ? `topics than ${topicOf(name)}` : `logs than ${exactName(name)}`),
+    "with --log default, or with client.admin, its positions in all topics are deleted",
+  );
 }
 
 async function placesOf(

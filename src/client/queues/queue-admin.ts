@@ -124,7 +124,7 @@ export interface QueueAdmin {
   ): Promise<number>;
   /**
    * Appends a queue's dead letters (the copies of jobs that were given up) as new jobs to the log
-   * that the queue reads. Every other reader of that log gets them too. Each dead letter is
+   * that the queue reads. If that log has other readers, it needs `overwrite`. Each dead letter is
    * appended once, even if the call is interrupted or repeated.
    * @throws LogError PRODUCER_FENCED if a second call for the queue has taken over
    */

@@ -3,17 +3,10 @@
 // them with their offsets as sequence numbers, and the source log stores that producer's last
 // sequence number. A consumer group could track the progress too, but between two calls of
 // `redriveQueue` it would look like a lagging consumer.
-import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { invalid, LogError } from "../../common/errors.ts";
 import { deletedSource } from "../../common/log-errors.ts";
 import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts";
-import {
-  DEFAULT_LOG_NAME,
-  idIfNamed,
-  type LogRef,
-  sequenceOf,
-  tokenOf,
-} from "../../common/log-id.ts";
+import { idIfNamed } from "../../common/log-id.ts";
 import { formerLettersName, hashOfParts, redriveName } from "../../common/redrive-names.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
 import { exactName, partitionOf, partitionsOf, withSiblings } from "../../common/partition-name.ts";
@@ -21,11 +14,8 @@ import { Scope, sleep, within } from "../../common/scope.ts";
 import type { QueueInfo } from "../../wire/answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
 import { headersToStore } from "../../wire/records/header-map.ts";
-import { confirmedSettings } from "../admin/settings.ts";
-import { kindOf } from "../shown-values.ts";
 import {
   CALL_OPTIONS,
-  callCluster,
   type CallOptions,
   type ClientContext,
   logIdOf,
@@ -40,17 +30,18 @@ import { type AppendInput, asCopy, type LogRecord } from "../record.ts";
 import { startOffset } from "../reading/positions.ts";
 import { Topic } from "../topics/topic.ts";
 import { needsOnePartition } from "./queue-start.ts";
+import { allLogs, effectsOnKeys, effectsOnReaders, type RedrivenPart } from "./redrive-effects.ts";
 import { TailIterator } from "../reading/tail.ts";
 
 /** The options of `redriveQueue`. `timeoutMs` limits each request, and not the whole call. */
 export interface RedriveOptions extends CallOptions {
   /** Skips the dead letters before this position in their log. Later calls skip them too. */
   readonly from?: From | undefined;
-  /** The name of a restored log, which takes the place of the queue's deleted dead-letter log. */
+  /** The only log of letters to read, such as a restored one. A new one needs `from`. */
   readonly deadLetters?: string | undefined;
   /** Counts the dead letters, and appends nothing. */
   readonly dryRun?: boolean | undefined;
-  /** Allows a compacted log of jobs, in which each letter replaces the newest record of its key. */
+  /** Allows the `effects` that a dry run lists. */
   readonly overwrite?: boolean | undefined;
 }
 
@@ -72,13 +63,17 @@ export interface RedriveResult {
   readonly skipped: number;
   /** The number of dead-letter logs that have been deleted, or that the caller may not see. */
   readonly missingLogs: number;
-  /** True if the jobs go to a compacted log, which needs the option `overwrite`. */
+  /**
+   * Says what the letters do besides running again: other readers get them, or they become the
+   * newest records of their keys. A call that sends with `overwrite` does not look for readers.
+   */
+  readonly effects: readonly string[];
+  /** True if there are `effects`, which need the option `overwrite`. */
   readonly overwrites: boolean;
 }
 
 /** A log of dead letters. The letters from offset `first` up to `end` are still to be sent. */
 interface DeadLetterLog {
-  readonly id: string;
   readonly context: ClientContext;
   readonly first: number;
   readonly end: number;
@@ -88,27 +83,12 @@ interface DeadLetterLog {
    * sequence number. Undefined unless an earlier call of `redriveQueue` has used that producer.
    */
   readonly earlier: WireName | undefined;
-  /** True if a caller has said that this log takes the place of the deleted ones. */
-  readonly isRestored: boolean;
-  /** True if the source has the producer of `markName` for this log. */
-  readonly isMarked: boolean;
-  /** True if `from` concerns only these letters, and none of another partition or log. */
-  readonly isAlone: boolean;
-  /** The producer of the only deleted log that can be its original, until this log has progress. */
-  readonly ofDeleted: readonly WireName[];
-  /**
-   * Likewise those of the logs that may be its original or not: several deleted ones, and those
-   * that still exist, if the caller has named this one beside them.
-   */
-  readonly ofUncertain: readonly WireName[];
+  /** True if the queue's workers have written to it. */
+  readonly isOwn: boolean;
+  /** The progress in the other logs of letters, of which this one may be a copy. */
+  readonly ofOthers: readonly WireName[];
   /** Returns the end of the letters that name another log, of which the source is a copy. */
   readonly formerEnd: (log: string) => number;
-}
-
-interface DeletedLog {
-  readonly id: string;
-  /** Known only from its producer. A name without a number may be that of any partition. */
-  readonly partition: number | undefined;
 }
 
 interface FoundLogs extends Pick<RedriveResult, "missingLogs"> {
@@ -127,47 +107,60 @@ const MAX_CLOCK_SKEW_MS = 120_000;
 const MARGIN_MS = 1000;
 const LETTERS_AT_ONCE = 1000;
 
-/**
- * Refuses unknown options. Otherwise a misspelt `dryRun` would be ignored, and the failed jobs
- * would really be appended again.
- */
 export function checkRedriveOptions(options: RedriveOptions): void {
   rejectUnknownOptions("redriveQueue()", options, REDRIVE_OPTIONS);
-  for (const name of ["dryRun", "overwrite"] as const) {
-    const { [name]: given = false } = options;
-    if (typeof given !== "boolean") {
-      throw invalid(`${name} is ${kindOf(given)}`, "give true or false");
-    }
-  }
   checkFrom(options.from);
 }
 
 /** Sends each letter back to the partition from which it came. */
 export async function redriveAll(
-  parts: readonly { readonly home: ClientContext; readonly info: QueueInfo }[],
+  stored: readonly { readonly home: ClientContext; readonly info: QueueInfo }[],
   options: RedriveOptions,
   askNames: AskNames,
 ): Promise<RedriveResult> {
-  let total = { redriven: 0, skipped: 0, missingLogs: 0, overwrites: false };
+  const { dryRun, overwrite, signal, timeoutMs } = options;
+  const parts: RedrivenPart[] = [];
   let failure: LogError | undefined;
+  for (const { home, info } of stored) {
+    const { name = "", source } = info;
+    if (source === null || source === "") {
+      const error = source === null ? deletedSource(name, "queue") : hiddenSource();
+      failure ??= errorAbout(home.binding.nameInHints, error);
+    } else parts.push({ home, info, source: source ? home.forLog(exactName(source)) : home });
+  }
 
-  for (const { home, info } of parts) {
+  // The first letter has the effects on all partitions checked, so a refusal has sent nothing.
+  let effects: readonly string[] | undefined;
+  const checkEffects = async (source: ClientContext): Promise<void> => {
+    const isAllowed = overwrite === true && dryRun !== true;
+    effects ??= [
+      ...(isAllowed ? [] : await effectsOnReaders(source, parts, { signal, timeoutMs })),
+      ...(await effectsOnKeys(source, { signal, timeoutMs })),
+    ];
+    if (effects.length === 0 || isAllowed || dryRun === true) return;
+    throw invalid(
+      effects.join(", and "),
+      "nothing was sent back; give overwrite: true if that does no harm",
+    );
+  };
+
+  const total = { redriven: 0, skipped: 0, missingLogs: 0 };
+  for (const part of parts) {
     try {
-      const result = await new Redrive(home, info, parts.length === 1, options).run(askNames);
-      total = {
-        redriven: total.redriven + result.redriven,
-        skipped: total.skipped + result.skipped,
-        missingLogs: Math.max(total.missingLogs, result.missingLogs),
-        overwrites: total.overwrites || result.overwrites,
-      };
+      const redrive = new Redrive(part, stored.length === 1, options, checkEffects);
+      const result = await redrive.run(askNames);
+      total.redriven += result.redriven;
+      total.skipped += result.skipped;
+      total.missingLogs = Math.max(total.missingLogs, result.missingLogs);
     } catch (thrown) {
       // A broken partition does not keep the letters of the others back.
       failure ??= LogError.from(thrown);
     }
   }
 
-  if (failure === undefined) return total;
-  throw withOutcome(failure, total.redriven > 0 && options.dryRun !== true);
+  if (failure !== undefined) throw withOutcome(failure, total.redriven > 0 && dryRun !== true);
+  effects ??= [];
+  return { ...total, effects, overwrites: effects.length > 0 };
 }
 
 /** The part of a call of `redriveQueue` that concerns one partition of the source. */
@@ -185,35 +178,30 @@ class Redrive {
    * write the same dead letter twice.
    */
   readonly #seen = new Set<string>();
-  /** How many records of each log this call has not read, which includes the deleted ones. */
-  readonly #unread = new Map<DeadLetterLog, number>();
+  readonly #checkEffects: (source: ClientContext) => Promise<void>;
   #skipped = 0;
   /** True once a letter may have been appended to the source. */
   #hasSent = false;
-  /** Whether the source is compacted. Undefined until there is a letter to send. */
-  #overwrites: boolean | undefined;
 
-  constructor(context: ClientContext, queue: QueueInfo, isWhole: boolean, options: RedriveOptions) {
-    const { name = "", source } = queue;
-    if (source === null || source === "") {
-      throw errorAbout(
-        context.binding.nameInHints,
-        source === null ? deletedSource(name, "queue") : hiddenSource(),
-      );
-    }
-
-    this.#context = context;
-    this.#source = source === undefined ? context : context.forLog(exactName(source));
-    this.#name = name;
-    this.#queue = queue;
+  constructor(
+    { home, info, source }: RedrivenPart,
+    isWhole: boolean,
+    options: RedriveOptions,
+    checkEffects: (source: ClientContext) => Promise<void>,
+  ) {
+    this.#context = home;
+    this.#source = source;
+    this.#name = info.name ?? "";
+    this.#queue = info;
     this.#isWhole = isWhole;
     this.#options = options;
     this.#call = { signal: options.signal, timeoutMs: options.timeoutMs };
+    this.#checkEffects = checkEffects;
   }
 
-  async run(askNames: AskNames): Promise<RedriveResult> {
+  async run(askNames: AskNames): Promise<Omit<RedriveResult, "effects" | "overwrites">> {
     const { logs, missingLogs } = await this.#findLogs(await askNames(this.#source, this.#call));
-    for (const log of logs) await this.#skipOld(log);
+    for (const log of logs) await this.#skipOld(log, logs);
 
     let redriven = 0;
     try {
@@ -223,7 +211,7 @@ class Redrive {
       throw withOutcome(error, this.#hasSent && isTransient(error));
     }
 
-    return { redriven, skipped: this.#skipped, missingLogs, overwrites: this.#overwrites ?? false };
+    return { redriven, skipped: this.#skipped, missingLogs };
   }
 
   /**
@@ -236,133 +224,73 @@ class Redrive {
     const namedLogs =
       deadLetters === undefined ? [] : await Topic.of(forLog(deadLetters)).resolved(this.#call);
     const named = await Promise.all(namedLogs.map((log) => logIdOf(log, this.#call)));
-    const request = { consistency: "CONSISTENCY_LINEARIZABLE", brief: true } as const;
-    const cluster = forLog(DEFAULT_LOG_NAME);
-    const { logs } = listedLogs(
-      await callCluster(cluster, "read", "ListLogs", request, this.#call),
-    );
+    const logs = await allLogs(this.#context, this.#call);
 
     const { deadLetterLogIds, totals } = this.#queue;
-    const used = withSiblings(deadLetterLogIds, logs);
-    const missing = used.filter((id) => !logs.some((log) => log.id === id));
-    const present = used.filter((id) => !missing.includes(id));
-    const progressOf = (id: string, partition: number) =>
-      producerIn(names, redriveName(id, this.#name, partition));
-    const deletedLogs = missing.map((id) => deletedLogOf(id, this.#name, names));
-
-    const isMarked = (id: string) => producerIn(names, markName(id, this.#name)) !== undefined;
-    // The call that names a restored log opens its producer, so that later calls need no name. It
-    // may have been interrupted, so one partition stands for its topic.
-    const wasNamed = ({ id, name }: LogRef): boolean => {
-      const earlier = progressOf(id, partitionOf(name).partition);
-      return earlier !== undefined && ((earlier.next === 0 && isMarked(id)) || !used.includes(id));
-    };
-    const namedEarlier = missing.length > 0 ? logs.filter(wasNamed).map(({ id }) => id) : [];
-    const restored = [...named, ...withSiblings(namedEarlier, logs)];
+    const own = withSiblings(deadLetterLogIds, logs);
+    const missing = own.filter((id) => !logs.some((log) => log.id === id));
+    const isNewestMissing = missing.some((id) => id === deadLetterLogIds.at(-1));
+    if (isNewestMissing && totals.deadLetters > 0 && deadLetters === undefined) {
+      throw this.#missingError();
+    }
 
     const found: DeadLetterLog[] = [];
     for (const { id, name } of logs) {
-      const isRestored = restored.includes(id);
-      if (!isRestored && !used.includes(id)) continue;
+      if (!(deadLetters === undefined ? own : named).includes(id)) continue;
 
       const { partition, topic } = partitionOf(name);
       const partitions = partitionsOf(logs, topic).length;
-      if (partitions > 1 && needsOnePartition(position)) throw needsTime(topic, partitions);
+      if (partitions > 1 && namedLogs.length !== 1 && needsOnePartition(position)) {
+        throw needsTime(topic, partitions);
+      }
 
-      // Release 0.12.0 has named every producer as that of partition 0.
-      const own = progressOf(id, partition);
-      const earlier = own?.next ? own : (progressOf(id, 0) ?? own);
+      const earlier = progressIn(names, id, this.#name, partition);
       const context = forLog(exactName(name), idIfNamed(id));
       const from = await startOffset(context, position, this.#call);
       const end = await startOffset(context, "end", this.#call);
       const first = Math.min(Math.max(from, earlier?.next ?? 0), end);
 
+      const others = logs.filter((log) => partitionOf(log.name).topic !== topic);
+      const ofOthers = [...missing, ...others.map((log) => log.id)].flatMap(
+        (other) => progressIn(names, other, this.#name, partition) ?? [],
+      );
       const producerName = redriveName(id, this.#name, partition);
-      const progressIn = (ids: readonly string[]) =>
-        earlier?.next ? [] : ids.flatMap((one) => progressOf(one, partition) ?? []);
-      // A restored log does not know its original, and another log's progress would skip letters.
-      const deleted = progressIn(missing);
-      const isRival = (one: string): boolean =>
-        !progressOf(one, partition) && !isOtherPartition(one, partition, partitions, deletedLogs);
-      const areSeveral = deleted.length > 1 || missing.some(isRival);
-      const others = {
-        id,
-        isMarked: isMarked(id),
-        isAlone: this.#isWhole && partitions === 1,
-        ofDeleted: areSeveral ? [] : deleted,
-        ofUncertain: progressIn([
-          ...(areSeveral ? missing : []),
-          ...(used.includes(id) ? [] : present),
-        ]),
-      };
-      const formerEnd = formerEndsIn(names, isRestored ? [id, ...missing] : [id]);
-      found.push({ context, first, end, producerName, earlier, isRestored, ...others, formerEnd });
+      const formerEnd = formerEndsIn(names, deadLetters === undefined ? [id] : [id, ...missing]);
+      const isOwn = own.includes(id);
+      found.push({ context, first, end, producerName, earlier, isOwn, ofOthers, formerEnd });
     }
 
-    const isNewestMissing = missing.some((id) => id === deadLetterLogIds.at(-1));
-    if (isNewestMissing && totals.deadLetters > 0 && !found.some((log) => log.isRestored)) {
-      throw this.#missingError();
-    }
-
-    const unfinished = found.filter(({ first, end }) => first < end);
-    const isAlone = (log: DeadLetterLog) => log.isAlone && unfinished.every((one) => one === log);
-    return {
-      logs: found.map((log) => ({ ...log, isAlone: isAlone(log) })),
-      missingLogs: missing.length,
-    };
+    return { logs: found, missingLogs: missing.length };
   }
 
-  async #skipOld(log: DeadLetterLog): Promise<void> {
+  async #skipOld(log: DeadLetterLog, all: readonly DeadLetterLog[]): Promise<void> {
     const { next = 0, usedTimestamp = 0 } = log.earlier ?? {};
     const reusesOffset = ({ offset, timestamp }: LogRecord): boolean =>
       offset < next && timestamp > usedTimestamp;
-    if (next > log.end) throw this.#rewoundError(log, usedTimestamp);
+    if (next > log.end) throw this.#rewoundError(log, all);
     for await (const letters of this.#letters(log, 0, log.first)) {
-      if (letters.some(reusesOffset)) throw this.#rewoundError(log, usedTimestamp);
+      if (letters.some(reusesOffset)) throw this.#rewoundError(log, all);
       this.#skipped += letters.length;
     }
   }
 
   /**
-   * Leaves out the letters that were sent from the log of which this one is restored. Only the
-   * caller knows whether it is, because another log can have such offsets and times too.
+   * A restored or copied log has no progress, and does not know its original. Only the caller knows
+   * where to begin, unless the queue's own letters are newer than all that was sent.
+   * @throws LogError INVALID_ARGUMENT
    */
-  #unsent(log: DeadLetterLog, letters: readonly LogRecord[]): readonly LogRecord[] {
-    if (!log.isRestored && this.#options.from !== undefined) return letters;
+  #checkUnsent(log: DeadLetterLog, letters: readonly LogRecord[]): void {
+    if (log.earlier?.next || this.#options.from !== undefined) return;
+    const mayBeSent = (letter: LogRecord) => log.ofOthers.some((by) => hasPassed(by, letter));
+    if (log.isOwn && !letters.some(mayBeSent)) return;
 
-    const hasRival = this.#hasLivingRival(log);
-    const [certain, uncertain] = hasRival
-      ? [[], [...log.ofDeleted, ...log.ofUncertain]]
-      : [log.ofDeleted, log.ofUncertain];
-    const unsent = letters.filter((letter) => !certain.some((by) => hasPassed(by, letter)));
-    if (unsent.length < letters.length && !log.isRestored) throw this.#maybeSentError(log);
-
-    // Only the caller can know whether the letters that were sent from that log are these.
-    // A log that was restored twice has two originals, and the hint must skip the letters of both.
-    // But beside a rival, the larger of two offsets may be that of an unrelated log.
-    const passed = uncertain
-      .filter((by) => unsent.some((letter) => hasPassed(by, letter)))
-      .map(({ next }) => next);
-    if (passed.length > 0 && this.#options.from === undefined) {
-      const isAmbiguous = !log.isAlone || (hasRival && new Set(passed).size > 1);
-      throw this.#passedError(log, isAmbiguous ? undefined : Math.max(...passed));
-    }
-
-    this.#skipped += letters.length - unsent.length;
-    return unsent;
-  }
-
-  /**
-   * Whether this log may have letters of an original that still exists. A log is read before its
-   * copies, so that is ruled out if this call has read every record of the older logs.
-   */
-  #hasLivingRival(log: DeadLetterLog): boolean {
-    const topicOf = ({ context }: DeadLetterLog) => partitionOf(context.binding.name).topic;
-    for (const [older, unread] of this.#unread) {
-      if (older === log) break;
-      if (unread > 0 && topicOf(older) !== topicOf(log)) return true;
-    }
-    return false;
+    const { topic } = partitionOf(log.context.binding.name);
+    const error = invalid(
+      `${topic} has dead letters that may have been sent back from another log`,
+      `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters=${topic} --from start\` ` +
+        "sends them all; give --from an offset or @time to skip the earlier ones",
+    );
+    throw errorAbout(this.#context.binding.nameInHints, error);
   }
 
   async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
@@ -383,10 +311,10 @@ class Redrive {
 
     let sourceMs: number | undefined;
     let count = 0;
-    for await (const found of this.#letters(log, log.first, log.end)) {
-      const letters = this.#unsent(log, found);
+    for await (const letters of this.#letters(log, log.first, log.end)) {
       if (letters.length === 0) continue;
-      this.#overwrites ??= await this.#checkOverwriting();
+      this.#checkUnsent(log, letters);
+      await this.#checkEffects(this.#source);
 
       if (this.#options.dryRun === true) count += letters.length;
       else {
@@ -395,36 +323,7 @@ class Redrive {
         count += (await Promise.all(letters.map(send))).filter(Boolean).length;
       }
     }
-
-    const isUnknown = log.isRestored && !log.earlier?.next && sourceMs === undefined;
-    if (isUnknown && this.#options.dryRun !== true) {
-      if (log.earlier === undefined) await askSourceMs();
-      if (!log.isMarked) await this.#mark(log);
-    }
     return count;
-  }
-
-  async #mark({ id }: DeadLetterLog): Promise<void> {
-    const options = { name: markName(id, this.#name) };
-    await using mark = new LogProducer<Uint8Array>(this.#source, options, "redriveQueue()");
-    using scope = openScope(this.#source, this.#call);
-    await within(scope.signal, mark.lastSequence);
-  }
-
-  /**
-   * Returns whether the source is compacted, so that an old job would replace a newer value.
-   * @throws LogError INVALID_ARGUMENT if it would, and the caller has not allowed that
-   */
-  async #checkOverwriting(): Promise<boolean> {
-    const { cleanupPolicy } = await confirmedSettings(this.#source, this.#call);
-    if (cleanupPolicy === "delete") return false;
-
-    const { dryRun, overwrite } = this.#options;
-    if (dryRun === true || overwrite === true) return true;
-    throw invalid(
-      overwritingText(this.#source.binding.name),
-      "nothing was sent back; give overwrite: true if the old jobs may replace newer values",
-    );
   }
 
   /**
@@ -450,7 +349,6 @@ class Redrive {
   /** Yields this queue's dead letters in a range of offsets, without duplicates of the same job. */
   async *#letters(log: DeadLetterLog, first: number, to: number): AsyncGenerator<LogRecord[]> {
     const { context, formerEnd } = log;
-    let unread = this.#unread.getOrInsert(log, log.end);
     const { signal, timeoutMs } = this.#call;
     const offset = Math.max(first, await startOffset(context, "start", this.#call));
     if (offset >= to) return;
@@ -464,8 +362,6 @@ class Redrive {
         if (timeoutMs) step.limit(context.scheduler, timeoutMs);
         const { done, value } = await within(step.signal, batches.next());
         if (done === true) break;
-        unread -= value.length;
-        this.#unread.set(log, unread);
         yield value.filter((record) => this.#isFirstLetter(record, formerEnd));
       }
     } finally {
@@ -493,45 +389,20 @@ class Redrive {
     const message = "the queue's log of dead letters is deleted, or you have no right to it";
     const hint =
       "if it was restored, " +
-      `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters NAME\` ` +
-      "(deadLetters in a program) sends the letters from the new log";
+      `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters NAME --from start\` ` +
+      "(deadLetters and from in a program) sends all letters of the new log";
     const error = new LogError("INVALID_ARGUMENT", message, { hint });
     return errorAbout(this.#context.binding.nameInHints, error);
   }
 
-  #maybeSentError({ context }: DeadLetterLog): LogError {
-    const { name } = context.binding;
-    const queue = nameInCommand(this.#name);
-    const message = `${name} has dead letters that may have been sent back from a deleted log`;
-    const hint =
-      "if it was restored from that log, " +
-      `\`balsa queue redrive ${queue} --dead-letters=${partitionOf(name).topic}\` skips them; ` +
-      `otherwise \`balsa queue redrive ${queue} --from start\` sends them`;
-    const error = new LogError("INVALID_ARGUMENT", message, { hint });
-    return errorAbout(this.#context.binding.nameInHints, error);
-  }
-
-  #passedError({ context }: DeadLetterLog, next: number | undefined): LogError {
-    const { name } = context.binding;
-    const message = `${name} has dead letters that may have been sent back from its original`;
-    const { topic } = partitionOf(name);
-    const queue = nameInCommand(this.#name);
-    const from = (start: number | string): string =>
-      `\`balsa queue redrive ${queue} --dead-letters=${topic} --from ${start}\``;
-    const hint =
-      next === undefined
-        ? `${from("start")} sends them, perhaps a second time`
-        : `${from(next)} skips them; an earlier --from sends them`;
-    const error = new LogError("INVALID_ARGUMENT", message, { hint });
-    return errorAbout(this.#context.binding.nameInHints, error);
-  }
-
-  #rewoundError(log: DeadLetterLog, usedTimestamp: number): LogError {
-    const { context, earlier, isAlone } = log;
+  #rewoundError(log: DeadLetterLog, all: readonly DeadLetterLog[]): LogError {
+    const { context, earlier } = log;
+    // `from` would also skip the letters of other partitions and logs.
+    const isAlone = this.#isWhole && all.length === 1;
     const message =
       `the log ${context.binding.name} has lost dead letters that were sent back, ` +
       "so new letters have their offsets";
-    const since = new Date(usedTimestamp).toISOString();
+    const since = new Date(earlier?.usedTimestamp ?? 0).toISOString();
     const queue = nameInCommand(this.#name);
     const producer = `${earlier?.name}${logSuffix(this.#source.binding.nameInHints)}`;
     const hint =
@@ -567,48 +438,21 @@ function needsTime(topic: string, partitions: number): LogError {
   );
 }
 
-/** Says what a redrive does to the compacted log `source`. */
-export function overwritingText(source: string): string {
-  return `the log ${source} is compacted, so each letter replaces the newest record of its key`;
-}
-
 /** Whether the producer of another log has gone beyond this letter, if that log had it too. */
 function hasPassed({ next, usedTimestamp }: WireName, { offset, timestamp }: LogRecord): boolean {
   return offset < next && timestamp <= usedTimestamp;
 }
 
-function deletedLogOf(id: string, queue: string, { names }: NamesResponse): DeletedLog {
-  const prefix = `${redriveName(id, queue)}-`;
-  const name = names.find((one) => one.kind === "producer" && one.name?.startsWith(prefix))?.name;
-  return { id, partition: name === undefined ? undefined : Number(name.slice(prefix.length)) };
-}
-
-/**
- * Whether the deleted log `id` was certainly not this partition of a topic. The ids of partitions
- * that were created together have the same token and consecutive sequences.
- */
-function isOtherPartition(
+/** Returns the producer that has sent the letters of this partition of a log. */
+function progressIn(
+  names: NamesResponse,
   id: string,
+  queue: string,
   partition: number,
-  partitions: number,
-  deleted: readonly DeletedLog[],
-): boolean {
-  return deleted.some((sibling) => {
-    if (tokenOf(sibling.id) !== tokenOf(id)) return false;
-    const distance = sequenceOf(id) - sequenceOf(sibling.id);
-    const own = (sibling.partition ?? 0) + distance;
-    // Two restores of one backup have the same token too.
-    if (distance !== 0 && own >= partitions) return false;
-    return sibling.partition === undefined ? own > partition : own >= 0 && own !== partition;
-  });
-}
-
-/**
- * Names the producer which records that a caller has named the log `id` as a restored one. The
- * log's own producer does not prove that, because an interrupted call can leave it empty too.
- */
-function markName(id: string, queue: string): string {
-  return `redrive-named-${hashOfParts([id, queue])}`;
+): WireName | undefined {
+  const own = producerIn(names, redriveName(id, queue, partition));
+  // Release 0.12.0 has named every producer as that of partition 0.
+  return own?.next ? own : (producerIn(names, redriveName(id, queue)) ?? own);
 }
 
 function producerIn({ names }: NamesResponse, name: string): WireName | undefined {

@@ -127,19 +127,24 @@ describe("a redrive in a copy of the log of jobs", () => {
   });
 });
 
-describe("a redrive after a restore of the log of dead letters", () => {
-  const askedForName = { hint: expect.stringContaining("--dead-letters") };
+const ASKS_FOR_FROM = {
+  code: "INVALID_ARGUMENT",
+  hint: expect.stringMatching(/--dead-letters.* --from start --log jobs`/),
+};
 
-  it("fails until it is told the new log, and then sends each letter once", async () => {
+describe("a redrive after a restore of the log of dead letters", () => {
+  it("fails until it is told the new log and where to begin, and then keeps track", async () => {
     const shop = await Shop.withLetters("a");
     await shop.redrive("jobs");
     await shop.fail("jobs", "b", "c");
     await shop.restoreLetters();
+    const named = { deadLetters: "dead" };
 
-    await expect(shop.redrive("jobs")).rejects.toMatchObject(askedForName);
-    const told = await shop.redrive("jobs", { deadLetters: "dead" });
+    await expect(shop.redrive("jobs")).rejects.toMatchObject(ASKS_FOR_FROM);
+    await expect(shop.redrive("jobs", named)).rejects.toMatchObject(ASKS_FOR_FROM);
+    const told = await shop.redrive("jobs", { ...named, from: { offset: 1 } });
     expect(told).toMatchObject({ redriven: 2, skipped: 1 });
-    expect(await shop.redrive("jobs")).toMatchObject({ redriven: 0, skipped: 3 });
+    expect(await shop.redrive("jobs", named)).toMatchObject({ redriven: 0, skipped: 3 });
     expect(await shop.values("jobs")).toBe("aabcbc");
   });
 
@@ -149,12 +154,14 @@ describe("a redrive after a restore of the log of dead letters", () => {
     await shop.restoreLetters();
     await shop.fail("jobs", "b");
 
-    await expect(shop.redrive("jobs")).rejects.toMatchObject(askedForName);
-    await shop.redrive("jobs", { deadLetters: "dead" });
-    expect(await shop.values("jobs")).toBe("aabb");
+    await expect(shop.redrive("jobs")).rejects.toMatchObject(ASKS_FOR_FROM);
+    await shop.redrive("jobs", { from: { offset: 1 } });
+    await shop.fail("jobs", "c");
+    await shop.redrive("jobs");
+    expect(await shop.values("jobs")).toBe("aabbcc");
   });
 
-  it("does not skip letters for the progress in another log that is deleted too", async () => {
+  it("skips no letter for the progress in an unrelated log that is deleted too", async () => {
     const shop = await Shop.withLetters("a");
     await shop.cluster.create("later");
     shop.deadLetters = "later";
@@ -166,159 +173,50 @@ describe("a redrive after a restore of the log of dead letters", () => {
     }
     await shop.operator.restore("dead", "dead");
 
-    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject({
-      hint: expect.stringContaining("an earlier --from sends them"),
-    });
     await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
-    expect(await shop.redrive("jobs")).toMatchObject({ redriven: 0, skipped: 1 });
     expect(await shop.values("jobs")).toBe("abba");
   });
 
-  it("advises no offset from the progress in a log that stood in for the deleted one", async () => {
-    const shop = await Shop.withStandIn();
-    await shop.redrive("jobs");
-    await shop.fail("jobs", "d");
-    await shop.run((client) => client.log("dead").admin.trim(1));
-    await shop.operator.restore("dead", "old");
-
-    // The first call sends the last letter of the stand-in. Its progress then passes the unsent b.
-    for (let call = 0; call < 2; call++) {
-      await expect(shop.redrive("jobs", { deadLetters: "old" })).rejects.toMatchObject({
-        hint: expect.stringContaining("--dead-letters=old --from start"),
-      });
-    }
-  });
-
-  it("advises an offset that skips all sent letters after a second restore", async () => {
-    const shop = await Shop.withLetters("a");
-    await shop.redrive("jobs");
-    await shop.restoreLetters();
-    await shop.fail("jobs", "b");
-    await shop.redrive("jobs", { deadLetters: "dead" });
-    await shop.fail("jobs", "c");
-    await shop.restoreLetters();
-
-    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject({
-      hint: expect.stringContaining("--from 2 --log jobs` skips them"),
-    });
-    await shop.redrive("jobs", { deadLetters: "dead", from: { offset: 2 } });
-    expect(await shop.values("jobs")).toBe("aabbcc");
-  });
-
-  it("skips the sent letters beside a new log that the workers use", async () => {
+  it("applies `from` only to the named log, and not to one that stood in for it", async () => {
     const shop = await Shop.withStandIn();
     await shop.operator.restore("dead", "old");
 
-    const told = await shop.redrive("jobs", { deadLetters: "old" });
-    expect(told).toMatchObject({ redriven: 2, skipped: 1 });
-  });
-
-  it("skips the sent letters of a log that was named earlier, also with `from`", async () => {
-    const shop = await Shop.withLetters("a");
-    await shop.redrive("jobs");
-    await shop.restoreLetters();
-    await shop.redrive("jobs", { deadLetters: "dead" });
-    await shop.fail("jobs", "b");
-
-    await shop.redrive("jobs", { from: { timestamp: 0 } });
-    expect(await shop.values("jobs")).toBe("aabb");
-  });
-
-  it("remembers the new log although it had no letter to send", async () => {
-    const shop = await Shop.withLetters("a");
-    await shop.redrive("jobs");
-    await shop.restoreLetters();
-    await shop.redrive("jobs", { deadLetters: "dead" });
-    await shop.fail("jobs", "b");
-
-    expect(await shop.redrive("jobs")).toMatchObject({ redriven: 1, skipped: 1 });
+    await shop.redrive("jobs", { deadLetters: "old", from: { offset: 1 } });
+    await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
+    expect(await shop.values("jobs")).toBe("aabcbc");
   });
 });
 
 describe("a redrive from a copy of a log of dead letters that still exists", () => {
-  it("does not repeat the sent letters that only the copy has kept", async () => {
-    const shop = await Shop.withLetters("a");
-    await shop.redrive("jobs");
-    await shop.fail("jobs", "b");
-    await shop.operator.copy("dead", "kept");
-    await shop.run((client) => client.log("dead").admin.trim(2));
+  it.each([undefined, "kept"])(
+    "repeats no letter that only the copy has, with %s",
+    async (named) => {
+      const shop = await Shop.withLetters("a");
+      await shop.redrive("jobs");
+      await shop.operator.copy("dead", "kept");
+      await shop.run((client) => client.log("dead").admin.trim(1));
+      shop.deadLetters = "kept";
+      await shop.fail("jobs", "b");
 
-    await expect(shop.redrive("jobs", { deadLetters: "kept" })).rejects.toMatchObject({
-      hint: expect.stringContaining("--dead-letters=kept --from 1"),
-    });
-    await shop.redrive("jobs", { deadLetters: "kept", from: { offset: 1 } });
-    expect(await shop.redrive("jobs", { deadLetters: "kept" })).toMatchObject({ redriven: 0 });
-    expect(await shop.values("jobs")).toBe("aabb");
-  });
+      await expect(shop.redrive("jobs", { deadLetters: named })).rejects.toMatchObject(
+        ASKS_FOR_FROM,
+      );
+      await shop.redrive("jobs", { deadLetters: "kept", from: { offset: 1 } });
+      expect(await shop.redrive("jobs")).toMatchObject({ redriven: 0 });
+      expect(await shop.values("jobs")).toBe("aabb");
+    },
+  );
 
   it("sends each letter once if both logs have it", async () => {
     const shop = await Shop.withLetters("a");
     await shop.redrive("jobs");
     await shop.fail("jobs", "b");
     await shop.operator.copy("dead", "kept");
-
-    await shop.redrive("jobs", { deadLetters: "kept" });
-    expect(await shop.values("jobs")).toBe("aabb");
-  });
-});
-
-describe("a redrive after the deletion of an unrelated log of dead letters", () => {
-  const askedForFrom = { code: "INVALID_ARGUMENT", hint: expect.stringContaining("--from") };
-
-  /** The letter `a` was sent from a log that is now deleted, and `b` in `later` was not sent. */
-  async function withUnsentLetter(): Promise<Shop> {
-    const shop = await Shop.withLetters("a");
-    await shop.cluster.create("later");
-    shop.deadLetters = "later";
-    await shop.fail("jobs", "b");
-    await shop.interruptRedrive(1);
-    await shop.cluster.delete((await partitionsIn(shop.cluster, "dead"))[0]);
-    return shop;
-  }
-
-  it.each(["later", "copy"])("asks about a trimmed log's copy if workers use %s", async (used) => {
-    const shop = await withUnsentLetter();
-    await shop.operator.copy("later", "copy");
-    await shop.run((client) => client.log("later").admin.trim(1));
-    shop.deadLetters = used;
+    shop.deadLetters = "kept";
     await shop.fail("jobs", "c");
 
-    await expect(shop.redrive("jobs", { deadLetters: "copy" })).rejects.toMatchObject(askedForFrom);
-    await shop.redrive("jobs", { deadLetters: "copy", from: "start" });
-    expect(await shop.values("jobs")).toBe(used === "copy" ? "abacbc" : "abaccb");
-  });
-
-  it("sends a letter once if the original of a copy still has it", async () => {
-    const shop = await withUnsentLetter();
-    await shop.operator.copy("later", "copy");
-
-    await expect(shop.redrive("jobs", { deadLetters: "copy" })).rejects.toMatchObject(askedForFrom);
-    await shop.redrive("jobs", { deadLetters: "copy", from: "start" });
-    expect(await shop.values("jobs")).toBe("abab");
-  });
-
-  it("does not take a log for a restored one because a call was interrupted in it", async () => {
-    const shop = await withUnsentLetter();
-    const [later] = await partitionsIn(shop.cluster, "later");
-    const name = redriveName(later.id, "mail");
-    await shop.run((client) => client.log("jobs").producer({ name }).lastSequence);
-
-    await expect(shop.redrive("jobs")).rejects.toMatchObject(askedForFrom);
-    await shop.redrive("jobs", { from: "start" });
-    expect(await shop.values("jobs")).toBe("abab");
-  });
-
-  it("advises no offset that would skip the unsent letters of another log", async () => {
-    const shop = await withUnsentLetter();
-    await shop.operator.copy("later", "copy");
-    await shop.run((client) => client.log("later").admin.trim(1));
-    await shop.cluster.create("newest");
-    shop.deadLetters = "newest";
-    await shop.fail("jobs", "c");
-
-    await expect(shop.redrive("jobs", { deadLetters: "copy" })).rejects.toMatchObject({
-      hint: expect.stringContaining("--dead-letters=copy --from start"),
-    });
+    await shop.redrive("jobs");
+    expect(await shop.values("jobs")).toBe("aabcbc");
   });
 });
 
@@ -335,111 +233,26 @@ describe("a redrive from a log of dead letters that was deleted and created agai
 });
 
 describe("a redrive from a topic of dead letters", () => {
-  it("sends the partitions that an interrupted call had not reached before a restore", async () => {
+  it("sends the partitions that an interrupted call had not reached", async () => {
     const shop = await Shop.withTopic(3, "abc");
     await shop.interruptRedrive(2);
-    await shop.restoreLetters();
 
-    const told = await shop.redrive("jobs", { deadLetters: "dead" });
-    expect(told).toMatchObject({ redriven: 1, skipped: 2 });
+    expect(await shop.redrive("jobs")).toMatchObject({ redriven: 1, skipped: 2 });
     expect(await shop.values("jobs")).toBe("abcabc");
   });
 
-  it.each([
-    ["a", "d"],
-    ["b", "e"],
-  ])("does not skip the letter %s for the progress in another deleted topic", async (old, sent) => {
-    const shop = await Shop.withTopic(3, old);
-    await shop.run((client) => client.logs.create("later", {}, { partitions: 3 }));
-    shop.deadLetters = `later@${old === "a" ? 0 : 1}`;
-    await shop.fail("jobs", sent);
-    await shop.operator.backUp();
-    for (const name of ["dead", "later"]) {
-      await shop.cluster.delete((await partitionsIn(shop.cluster, name))[0]);
-      if (name === "dead") await shop.redrive("jobs");
-    }
-    await shop.operator.restore("dead", "dead");
+  it("takes an offset for one restored partition, and none for all", async () => {
+    const shop = await Shop.withTopic(2, "abd");
+    await shop.restoreLetters();
+    const from = { offset: 1 };
 
-    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject({
-      hint: expect.stringContaining("--dead-letters=dead --from start"),
-    });
+    await expect(shop.redrive("jobs", { deadLetters: "dead", from })).rejects.toThrow("ambiguous");
+    await shop.redrive("jobs", { deadLetters: "dead@1", from });
+    await expect(shop.redrive("jobs", { deadLetters: "dead" })).rejects.toMatchObject(
+      ASKS_FOR_FROM,
+    );
     await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
-    expect(await shop.values("jobs")).toBe(`${old}${sent}${sent}${old}`);
-  });
-
-  it.each([
-    ["a", "bc"],
-    ["b", "ac"],
-  ])("skips the sent letter %s although other partitions have no progress", async (sent, later) => {
-    const shop = await Shop.withTopic(3, sent);
-    await shop.redrive("jobs");
-    await shop.fail("jobs", ...later);
-    await shop.restoreLetters();
-
-    const told = await shop.redrive("jobs", { deadLetters: "dead" });
-    expect(told).toMatchObject({ redriven: 2, skipped: 1 });
-  });
-
-  it("skips the sent letters of a topic that was extended before its restore", async () => {
-    const shop = await Shop.withTopic(2, "ab");
-    await shop.run((client) => client.logs.extend("dead", 3, { confirmMovedKeys: true }));
-    shop.deadLetters = "dead@2";
-    await shop.fail("jobs", "c");
-    await shop.redrive("jobs");
-    await shop.fail("jobs", "d");
-    await shop.restoreLetters();
-
-    const told = await shop.redrive("jobs", { deadLetters: "dead" });
-    expect(told).toMatchObject({ redriven: 1, skipped: 3 });
-  });
-
-  it("does not take two restores of one backup for the partitions of one topic", async () => {
-    const shop = await Shop.withTopic(3, "c");
-    const remove = async (name: string) =>
-      shop.cluster.delete((await partitionsIn(shop.cluster, name))[0]);
-    await shop.redrive("jobs");
-    await shop.restoreLetters();
-    await shop.fail("jobs", "f");
-    await shop.redrive("jobs", { deadLetters: "dead" });
-    await remove("dead");
-    await shop.operator.restore("dead", "dead");
-    await shop.fail("jobs", "b");
-    await shop.operator.backUp();
-    await remove("dead");
-
-    await shop.run((client) => client.logs.create("later", {}, { partitions: 3 }));
-    shop.deadLetters = "later";
-    await shop.fail("jobs", "e");
-    await shop.redrive("jobs");
-    await remove("later");
-    await shop.operator.restore("dead", "dead");
-
-    await shop.redrive("jobs", { deadLetters: "dead", from: "start" });
-    expect(await shop.values("jobs")).toBe("ccffbeebc");
-  });
-
-  it("remembers all restored partitions, although the call that named them has ended", async () => {
-    const shop = await Shop.withTopic(2, "ab");
-    await shop.restoreLetters();
-    await shop.interruptRedrive(1, { deadLetters: "dead" });
-
-    expect(await shop.redrive("jobs")).toMatchObject({ redriven: 1, skipped: 1 });
-  });
-
-  it("sends the unsent letters that only a copy has kept", async () => {
-    const shop = await Shop.withTopic(2, "ab");
-    await shop.interruptRedrive(1);
-    await shop.operator.copy("dead", "kept");
-    await shop.run((client) => client.log("dead@1").admin.trim(1));
-
-    await shop.redrive("jobs", { deadLetters: "kept" });
-    expect(await shop.values("jobs")).toBe("abab");
-
-    // An offset would also skip letters in the other partitions.
-    await shop.run((client) => client.log("dead@0").admin.trim(1));
-    await expect(shop.redrive("jobs", { deadLetters: "kept" })).rejects.toMatchObject({
-      hint: expect.stringContaining("--dead-letters=kept --from start"),
-    });
+    expect(await shop.values("jobs")).toBe("abdda");
   });
 
   it("advises no `--from` for a rewound partition, because it skips in all", async () => {
@@ -471,7 +284,7 @@ describe("a redrive from a topic of dead letters", () => {
 
     await shop.redrive("jobs");
     await shop.restoreLetters();
-    const told = await shop.redrive("jobs", { deadLetters: "dead" });
-    expect(told).toMatchObject({ redriven: 0, skipped: 9 });
+    await shop.fail("jobs", "j");
+    await expect(shop.redrive("jobs")).rejects.toMatchObject(ASKS_FOR_FROM);
   });
 });

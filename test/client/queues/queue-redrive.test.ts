@@ -37,6 +37,7 @@ describe("admin.redriveQueue", () => {
       redriven: 1,
       skipped: 0,
       missingLogs: 0,
+      effects: [],
       overwrites: false,
     });
 
@@ -110,6 +111,46 @@ describe("admin.redriveQueue", () => {
     await admin.redriveQueue("billing", { overwrite: true });
     expect(await view.get("k")).toBe("old");
     expect(await admin.redriveQueue("billing")).toMatchObject({ redriven: 0, overwrites: false });
+  });
+
+  it.each([
+    ["the queue mail of the log orders will get", "queue"],
+    ["the group audit of the log dead will get", "group"],
+    ["the log orders has a key index", "index"],
+  ])("needs `overwrite` if %s", async (effect, kind) => {
+    const { admin, cluster, dead, orders, values, worker } = await start();
+    worker.crash();
+    if (kind === "index") await orders.admin.changeSettings({ keyIndex: true });
+    else if (kind === "group") {
+      await dead.admin.seekGroup("audit", "end", { create: true, source: "orders" });
+    } else {
+      const mails: unknown[] = [];
+      cluster.start("mailer", (own) =>
+        own
+          .log("orders")
+          .queue("mail")
+          .work((job) => void mails.push(job)),
+      );
+      await cluster.until(() => mails.length > 0);
+    }
+
+    await expect(admin.redriveQueue("billing")).rejects.toThrow(effect);
+    expect(await admin.redriveQueue("billing", { dryRun: true })).toMatchObject({
+      effects: [expect.stringContaining(effect)],
+      overwrites: true,
+    });
+    expect(await values("orders")).toEqual(["first"]);
+
+    await admin.redriveQueue("billing", { overwrite: true });
+    expect(await values("orders")).toEqual(["first", "first"]);
+  });
+
+  it("needs no `overwrite` for the readers of other logs", async () => {
+    const { admin, dead, worker } = await start();
+    worker.crash();
+    await dead.admin.seekGroup("audit", "start", { create: true });
+
+    expect(await admin.redriveQueue("billing")).toMatchObject({ redriven: 1, effects: [] });
   });
 
   it("does not take a log of letters whose time is ahead for a restored one", async () => {

@@ -1,6 +1,7 @@
 // This file has the client's retry rules: whether to try again, at which node, and after what
 // delay.
 import { DoublingDelay } from "../../common/doubling-delay.ts";
+import { causeOf } from "../../common/error-causes.ts";
 import { copyError, type ErrorCode, LogError } from "../../common/errors.ts";
 import type { Clock, Random, Scheduler } from "../../common/platform.ts";
 import { sleep, within } from "../../common/scope.ts";
@@ -83,45 +84,14 @@ export class Backoff {
   }
 }
 
-/**
- * Classifies each error by its cause, which decides whether a retry can help:
- * - `call`: the request or the log's content, so every node would give the same answer.
- * - `node`: the data of one node, so only another node can help.
- * - `transient`: a temporary state, so waiting may help.
- */
-const CAUSES: Readonly<Record<ErrorCode, "call" | "node" | "transient">> = {
-  EXPECTATION_FAILED: "call",
-  INVALID_ARGUMENT: "call",
-  LOG_EXISTS: "call",
-  LOG_NOT_FOUND: "call",
-  OFFSET_BEYOND_END: "call",
-  OFFSET_TRIMMED: "call",
-  PERMISSION_DENIED: "call",
-  RECORD_TOO_LARGE: "call",
-  SEQUENCE_CONFLICT: "call",
-  CORRUPT: "node",
-  ABORTED: "transient",
-  BACKPRESSURE: "transient",
-  CLOSED: "transient",
-  CLUSTER_MISMATCH: "transient",
-  NO_QUORUM: "transient",
-  NOT_LEADER: "transient",
-  STORAGE_FULL: "transient",
-  TIMEOUT: "transient",
-  UNAVAILABLE: "transient",
-  // PRODUCER_FENCED means that a newer append stream has replaced this one. The newer stream may
-  // belong to this same producer, and in that case a retry can succeed.
-  PRODUCER_FENCED: "transient",
-};
-
 /** Whether another attempt is pointless, at any node. */
-export function isFinal({ code }: LogError): boolean {
-  return CAUSES[code] === "call";
+export function isFinal(error: LogError): boolean {
+  return causeOf(error) === "call";
 }
 
 /** Whether the cause of an error may be temporary, so that a later attempt can succeed. */
-export function isTransient({ code }: LogError): boolean {
-  return CAUSES[code] === "transient";
+export function isTransient(error: LogError): boolean {
+  return causeOf(error) === "transient";
 }
 
 /**
@@ -409,11 +379,12 @@ export class Retries {
    * Tracks the nodes that answer CORRUPT. Returns true if no node is left that could serve the
    * call.
    */
-  #noteCorruption(address: string, { code, leader }: LogError): boolean {
+  #noteCorruption(address: string, error: LogError): boolean {
+    const { leader } = error;
     const { clock, endpoints } = this.#context;
     const corrupt = this.#corruptSinceMs;
     const nowMs = clock.nowMs();
-    if (CAUSES[code] === "node") {
+    if (causeOf(error) === "node") {
       corrupt.getOrInsert(address, nowMs);
       return this.#hasAskedForMembers && endpoints.addresses.every((one) => corrupt.has(one));
     }

@@ -6,11 +6,12 @@
 // | the partition's data (`CORRUPT`)          | goes on                       | ends        |
 // | an outage                                 | goes on                       | as on a log |
 //
-// `connection/retries.ts` has the cause of each error code. Without retries, every failure ends.
+// `common/error-causes.ts` has the cause of each error code. Without retries, every failure ends.
+import { sparesOtherPartitions } from "../../common/error-causes.ts";
 import { LogError } from "../../common/errors.ts";
 import { sleep } from "../../common/scope.ts";
 import type { ClientContext } from "../connection/calls.ts";
-import { isFinal, isTransient } from "../connection/retries.ts";
+import { isTransient } from "../connection/retries.ts";
 
 /** The pause before a partition that has failed is tried again. */
 const RETRY_MS = 1000;
@@ -20,7 +21,8 @@ export function staysInPartition(
   { closing, policy }: ClientContext,
   thrown: unknown,
 ): thrown is LogError {
-  return thrown instanceof LogError && !isFinal(thrown) && policy.enabled && !closing.aborted;
+  const mayRetry = policy.enabled && !closing.aborted;
+  return mayRetry && thrown instanceof LogError && sparesOtherPartitions(thrown);
 }
 
 /** The failing partitions of one reader or worker. */

@@ -8,7 +8,7 @@ import { until } from "../../support/until.ts";
 import { ManualScheduler } from "../../transport/manual-scheduler.ts";
 
 /** Serves the logs of two fake nodes as the partitions of one topic. Partition 1 has no leader. */
-async function serve() {
+async function serve(code = "NO_QUORUM") {
   const clusters = [await startFakeCluster(1), await startFakeCluster(1)];
   const [healthy, broken] = clusters.map((cluster) => cluster.node("n1"));
   const contexts = clusters.map(({ services }) => services[0].log.context);
@@ -20,8 +20,8 @@ async function serve() {
 
   broken.follow(undefined, 2);
   broken.healthy = false;
-  const noQuorum = new LogError("NO_QUORUM", "no leader is known");
-  vi.spyOn(broken.replica().reader, "offsets").mockRejectedValue(noQuorum);
+  const failure = new LogError(code, "the partition is broken");
+  vi.spyOn(broken.replica().reader, "offsets").mockRejectedValue(failure);
 
   const scheduler = new ManualScheduler();
   const http = await startHttp(clusters[0].services[0].log, "127.0.0.1:0", { scheduler });
@@ -83,8 +83,8 @@ describe("While one partition has no leader", () => {
     expect(await answer.json()).toMatchObject({ key, value: "value" });
   });
 
-  it("a resumed stream delivers the others, keeps its position, and then breaks off", async () => {
-    const { post, scheduler, url } = await serve();
+  it.each(["NO_QUORUM", "CORRUPT"])("a resumed stream serves the others: %s", async (code) => {
+    const { post, scheduler, url } = await serve(code);
     await post("a\nb\n");
     const headers = { accept: "text/event-stream", "last-event-id": "0,7" };
     const { body } = await fetch(url, { headers });

@@ -11,7 +11,8 @@ export class OpenBatch {
   recordCount = 0;
   /** The sum of the records' sizes. */
   bytes = 0;
-  #encoded: Buffer[] = [];
+  hasKeys = false;
+  #encoded: Uint8Array[] = [];
   #records: NewRecord[] = [];
   #sizes: number[] = [];
   #objects = 0;
@@ -19,6 +20,7 @@ export class OpenBatch {
   add(record: NewRecord, size: number): void {
     this.recordCount++;
     this.bytes += size;
+    this.hasKeys ||= record.key !== undefined && record.key !== null;
     this.#records.push(record);
     this.#sizes.push(size);
     this.#objects += 1 + record.headers.length;
@@ -26,11 +28,16 @@ export class OpenBatch {
   }
 
   /** Returns the encoded batch, and begins the next one. */
-  take(): Buffer {
+  take(): Uint8Array {
     if (this.#records.length > 0) this.#encode();
     const parts = this.#encoded;
-    [this.#encoded, this.recordCount, this.bytes] = [[], 0, 0];
-    return parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
+    [this.#encoded, this.recordCount, this.bytes, this.hasKeys] = [[], 0, 0, false];
+    return parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
+  }
+
+  /** Takes back what is left of a batch whose append has failed. */
+  restore(encoded: Uint8Array, recordCount: number): void {
+    [this.#encoded, this.recordCount] = [[encoded], recordCount];
   }
 
   #encode(): void {

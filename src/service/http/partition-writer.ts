@@ -110,13 +110,17 @@ export class PartitionWriter {
   }
 
   /**
-   * Sends the gathered records.
+   * Sends the gathered records. After a failure, `from` has those that are not acknowledged.
    * @param fitsSegments whether to cut them into batches that end where segments do
    */
-  async send(fields: Partial<AppendRequest>, fitsSegments: boolean): Promise<void> {
-    const total = this.batch.recordCount;
+  async send(
+    fields: Partial<AppendRequest>,
+    fitsSegments: boolean,
+    from: OpenBatch = this.batch,
+  ): Promise<void> {
+    const total = from.recordCount;
     const sequences = this.#sequences;
-    let rest: Uint8Array = this.batch.take();
+    let rest = from.take();
     this.#sequences = [];
 
     for (let sent = 0; sent < total;) {
@@ -124,10 +128,9 @@ export class PartitionWriter {
       const recordCount = Math.min(left, (fitsSegments && this.segmentRoom) || left);
       const batch = recordCount === left ? rest : partOfBatch(rest, 0, recordCount);
       sent += recordCount;
-      rest = rest.subarray(batch.length);
 
       const last = sequences[sent - 1];
-      const { offset } = await this.relay.call("Append", {
+      const appending = this.relay.call("Append", {
         ...fields,
         batch,
         recordCount,
@@ -135,6 +138,12 @@ export class PartitionWriter {
         producerEpoch: this.#producer?.producerEpoch ?? 0,
         producerSequence: last === undefined ? 0 : sequenceOfShare(last, recordCount),
       });
+      const { offset } = await appending.catch((thrown: unknown) => {
+        from.restore(rest, left);
+        throw thrown;
+      });
+      rest = rest.subarray(batch.length);
+
       const { firstOffset = offset, records = 0 } = this.stored ?? {};
       const lastOffset = offset + recordCount - 1;
       this.stored = { records: records + recordCount, firstOffset, lastOffset };

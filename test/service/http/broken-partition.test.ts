@@ -34,7 +34,7 @@ async function serve(code = "NO_QUORUM") {
   const url = `http://${http.address}/records`;
   const post = async (body: string, query = "") =>
     (await fetch(url + query, { method: "POST", body })).status;
-  return { healthy, post, scheduler, url };
+  return { broken, healthy, post, scheduler, url };
 }
 
 describe("While one partition has no leader", () => {
@@ -44,6 +44,27 @@ describe("While one partition has no leader", () => {
     for (let count = 0; count < 20; count++) expect(await post("a\n")).toBe(200);
 
     expect(healthy.nextOffset).toBe(20);
+  });
+
+  it("records that it has refused go to another one, unless they must not", async () => {
+    const { broken, healthy, post } = await serve();
+    broken.healthy = true;
+    const append = vi.spyOn(broken.replica().proposals, "append");
+    // The node takes the broken partition for the only healthy one, until that has answered.
+    const postToBroken = (outcome, query?) => {
+      healthy.healthy = false;
+      append.mockImplementation((_, settle) => {
+        healthy.healthy = true;
+        settle(new LogError("UNAVAILABLE", "the log is stopped", { outcome }));
+      });
+      return post("a\nb\n", query);
+    };
+
+    const key = ["a", "b", "c", "d"].find((one) => partitionForKey(one, 2) === 1);
+    expect(await postToBroken("failed", `?key=${key}`)).toBe(503);
+    expect(await postToBroken("unknown")).not.toBe(200);
+    expect(healthy.nextOffset).toBe(0);
+    expect([await postToBroken("failed"), healthy.nextOffset]).toEqual([200, 2]);
   });
 
   it("a shipper's request that needs it stores nothing, so that it can be repeated", async () => {

@@ -36,7 +36,7 @@ export const redrive = defineCommand({
 
       let result = await log.admin.redriveQueue(name, { from, deadLetters, dryRun: true });
       const { effects, overwrites: overwrite } = result;
-      for (const effect of effects) say(`warning: ${effect}`);
+      for (const effect of effects) say(`warning: ${printable(effect)}`);
 
       if (!dryRun && result.redriven > 0) {
         const question = `append ${pluralize(result.redriven, "job")} to the log ${source}?`;

@@ -1,4 +1,5 @@
 import type { LogId } from "../../common/log-id.ts";
+import { printable } from "../../common/text/printable.ts";
 import { listedLogs } from "../../wire/answers/listed-logs.ts";
 import { gapText, readersIn, readerText } from "../../wire/answers/log-readers.ts";
 import { say } from "../output/terminal.ts";
@@ -40,5 +41,5 @@ export async function askReaders(
   const outside = readers.filter(
     ({ log, sourceId }) => sources.some((id) => id === sourceId) && !sources.includes(log.id),
   );
-  return [...new Set(outside.map(readerText))];
+  return [...new Set(outside.map((reader) => printable(readerText(reader))))];
 }

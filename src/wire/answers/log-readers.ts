@@ -1,6 +1,5 @@
-import type { LogId } from "../../common/log-id.ts";
-import { printable } from "../../common/text/printable.ts";
 import { LogError } from "../../common/errors.ts";
+import type { LogId } from "../../common/log-id.ts";
 import { Semaphore } from "../../common/semaphore.ts";
 import type { NamesResponse, QueuesResponse } from "../messages/log-messages.ts";
 
@@ -29,8 +28,8 @@ export interface FoundReaders {
 }
 
 export function readerText({ kind, log, name }: Reader): string {
-  if (kind === "kafkaGroup") return `the Kafka group ${printable(name)}`;
-  return `the ${kind} ${printable(name)} of the log ${log.name}`;
+  if (kind === "kafkaGroup") return `the Kafka group ${name}`;
+  return `the ${kind} ${name} of the log ${log.name}`;
 }
 
 export function gapText(cause: string): string {

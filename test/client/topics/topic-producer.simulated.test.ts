@@ -120,6 +120,16 @@ describe("A producer on a topic", () => {
     await expect(run(keyed)).rejects.toMatchObject({ code: "CORRUPT", outcome: "failed" });
   });
 
+  it.each([1, 2, 3])("passes over only the partition that is down: seed %i", async (seed) => {
+    const { breakPartition, client, run } = await startedTopic({ seed });
+    await breakPartition(1);
+    const [producer, acks] = [client.log("rides").producer(), []];
+
+    for (let at = 0; at < 8; at++) acks.push(await run(producer.append("a")));
+
+    expect(new Set(partitionsOf(acks.slice(4)))).toEqual(new Set([0, 2]));
+  });
+
   it("moves the records without a key that a partition has refused, and no others", async () => {
     const { breakPartition, client, run, stored } = await startedTopic();
     const producer = client.log("rides").producer();

@@ -45,6 +45,7 @@
  * - 15: an added partition with `addedAtEpoch`: older Kafka groups read it from its start.
  * - 16: the setting `key.routing`.
  * - 16: `progress` with `inOrder`: a named producer that writes to one partition at a time.
+ * - 16: the call `RelayKafka`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -79,4 +80,5 @@ export const SINCE_VERSION = {
   addedPartitions: 15,
   keyRouting: 16,
   producersInOrder: 16,
+  kafkaRelay: 16,
 } as const;

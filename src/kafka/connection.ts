@@ -34,6 +34,8 @@ export interface KafkaSocket {
   used(): void;
   /** Returns the rights that the caller has now, with its certificate or with this token. */
   identify(token: string | undefined): KafkaCaller;
+  /** Returns the metadata that tells another node who the caller is. If omitted, there is none. */
+  credentials?(token: string | undefined, leader: string): Readonly<Record<string, string>>;
   /** Logs an administrative call. If omitted, nothing is logged. */
   administered?(token: string | undefined, call: AdminCall, result: string, log?: string): void;
   /** Logs a request that the Kafka listener has refused. If omitted, nothing is logged. */
@@ -64,6 +66,8 @@ interface OpenRequest {
 export class KafkaConnection implements KafkaSession, Holder {
   readonly lastReads = new Map<string, LastRead>();
   readonly refusedPartitions = new Set<string>();
+  seeksLeaders = false;
+  isRelay = false;
   clientId = "";
   token: string | undefined;
   sasl: KafkaSession["sasl"] = "handshake";
@@ -104,6 +108,10 @@ export class KafkaConnection implements KafkaSession, Holder {
 
   identify(token: string | undefined): KafkaCaller {
     return this.#socket.identify(token);
+  }
+
+  credentials(leader: string): Readonly<Record<string, string>> {
+    return this.#socket.credentials?.(this.token, leader) ?? {};
   }
 
   administered(call: AdminCall, result: string, log?: string): void {

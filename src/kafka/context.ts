@@ -64,6 +64,13 @@ export interface KafkaSession {
    * partition must not be appended before the client has retried the refused one.
    */
   readonly refusedPartitions: Set<string>;
+  /**
+   * Whether the client has asked for this node's versions with ApiVersions 3 or later. Such a
+   * client is sent to the leader of each partition. Any other is served in all partitions.
+   */
+  seeksLeaders: boolean;
+  /** Whether another node relays the requests. They are not passed on a second time. */
+  isRelay: boolean;
   /** The name that the client has given itself in its last request. */
   clientId: string;
   /** The token that the caller has sent with SASL. */
@@ -72,6 +79,8 @@ export interface KafkaSession {
   sasl: "handshake" | "authenticate" | "bareToken" | "done";
   /** Returns the rights that the caller has now, with its certificate or with this token. */
   identify(token: string | undefined): KafkaCaller;
+  /** Returns the metadata that tells another node who the caller is. */
+  credentials(leader: string): Readonly<Record<string, string>>;
   /** Logs an administrative call of the caller. `result` is `OK`, or the code of a LogError. */
   administered(call: AdminCall, result: string, log?: string): void;
   /**

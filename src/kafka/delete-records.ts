@@ -3,19 +3,19 @@ import { deletes } from "../node/settings-api.ts";
 import { administer, RequestScope } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { KafkaError } from "./errors.ts";
-import { answerPartitions, ledPartition } from "./partitions.ts";
+import { answerPartitions, readablePartition, relayTarget } from "./partitions.ts";
 import { type DELETE_RECORDS, UP_TO_END } from "./protocol/space.ts";
 
 /**
- * Handles DeleteRecords, which deletes the records before an offset. Clients send it to the leader
- * of each partition.
+ * Handles DeleteRecords, which deletes the records before an offset. Clients send it to the node
+ * that Metadata names for the partition.
  */
 export const deleteRecords: Handler<typeof DELETE_RECORDS> = async (context, request, call) => {
   using scope = new RequestScope(context, call, request.timeoutMs);
   const topics = await answerPartitions(request.topics, async (partition, topic) => {
     let logStartOffset = -1;
     const { error, message } = await administer(context, topic, "Trim", call, scope, async () => {
-      logStartOffset = await trim(context, topic, partition, call);
+      logStartOffset = await trim(context, topic, partition, call, scope);
     });
     const code = error === "NOT_CONTROLLER" ? "NOT_LEADER_OR_FOLLOWER" : error;
     return { index: partition.index, logStartOffset, error: code, message } as const;
@@ -28,8 +28,9 @@ async function trim(
   topic: string,
   { index, offset }: { readonly index: number; readonly offset: number },
   call: KafkaCall,
-): Promise<Offset> {
-  const { log } = await ledPartition(context, topic, index, "admin", call);
+  { signal }: RequestScope,
+): Promise<number> {
+  const { log } = await readablePartition(context, topic, index, "admin", call);
   const { maintenance, reader } = log.replica();
   const { highWatermark } = await reader.offsets("linearizable");
 
@@ -44,5 +45,12 @@ async function trim(
     );
   }
 
-  return maintenance.trim(Offset(offset === UP_TO_END ? highWatermark : offset));
+  const beforeOffset = Offset(offset === UP_TO_END ? highWatermark : offset);
+  const leader = await relayTarget(context, log, call);
+  if (leader === undefined) return maintenance.trim(beforeOffset);
+
+  const { network } = context.service.context;
+  const credentials = call.session.credentials(leader);
+  const channel = network.channel(leader, log.status().clusterId, log.id, credentials);
+  return (await channel.unary("Trim", { beforeOffset }, signal, true)).logStartOffset;
 }

@@ -8,7 +8,7 @@ import { iterateFrames } from "../wire/records/frame-records.ts";
 import { formatError } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { type KafkaCode, KafkaError, kafkaCodeOf } from "./errors.ts";
-import { ledPartition, mapPartitions } from "./partitions.ts";
+import { mapPartitions, readablePartition } from "./partitions.ts";
 import type { RequestOf, ResponseOf } from "./protocol/api.ts";
 import type { FETCH } from "./protocol/data.ts";
 import { emptyBatch, firstBatches, type StoredBatch, translateBatches } from "./records/batches.ts";
@@ -246,11 +246,11 @@ class PartitionFetch {
     this.#ends = { highWatermark: found.highWatermark, logStartOffset: found.logStartOffset };
   }
 
-  /** Returns the log, if this node leads it and the caller's offset can be one of its own. */
+  /** Returns the log, if this node serves it and the caller's offset can be one of its own. */
   async #open(): Promise<ServiceContext> {
     const [call, topic] = [this.#call, this.#topic];
     const { index, offset } = this.#asked;
-    const served = await ledPartition(this.#context, topic, index, "inspect", call);
+    const served = await readablePartition(this.#context, topic, index, "inspect", call);
     const { id } = (this.#served ?? served).log;
     const last = call.session.lastReads.get(this.#name);
     const continues = last !== undefined && last.from <= offset && offset <= last.to;

@@ -8,7 +8,7 @@ import { createTimesOf } from "../wire/records/record-batch.ts";
 import { formatError } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
 import { KafkaError, kafkaCodeOf } from "./errors.ts";
-import { answerPartitions, type ByTopic, ledPartition } from "./partitions.ts";
+import { answerPartitions, type ByTopic, readablePartition } from "./partitions.ts";
 import { EARLIEST, LATEST, type LIST_OFFSETS, MAX_TIMESTAMP } from "./protocol/data.ts";
 import { type TimedLog, TimeIndex, type TimesRead } from "./time-index.ts";
 import { NO_TIME, type TimedOffset, usesCreateTime } from "./times.ts";
@@ -31,7 +31,7 @@ export const listOffsets: Handler<typeof LIST_OFFSETS> = async (context, request
 
     let log = context.node.defaultLog;
     try {
-      log = (await ledPartition(context, topic, index, "inspect", call)).log;
+      log = (await readablePartition(context, topic, index, "inspect", call)).log;
       const found = await new Lookup(context, call, log.replica()).find(timestamp);
       // The client may continue at this offset, whichever log it has read before.
       call.session.lastReads.delete(partitionName(topic, index));

@@ -1,10 +1,12 @@
 import type { NodeId } from "../common/brand.ts";
 import type { LogRef } from "../common/log-id.ts";
 import { partitionOf } from "../common/partition-name.ts";
+import { randomInteger } from "../common/platform.ts";
 import { grants, type RightKind } from "../common/rights.ts";
 import { leaderIn, type NodeApi, type NodeStatus } from "../node/node-api.ts";
 import { type Broker, brokerIdOf, NO_BROKER } from "./brokers.ts";
-import type { Handler, KafkaCall } from "./context.ts";
+import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
+import { keepsUp, servesAllPartitions } from "./partitions.ts";
 import type { ResponseOf } from "./protocol/api.ts";
 import { type METADATA, OPERATIONS_NOT_ASKED } from "./protocol/connect.ts";
 import { NO_TOPIC_ID } from "./protocol/topics.ts";
@@ -13,6 +15,9 @@ import { lookUpTopics } from "./topic-lookup.ts";
 
 type Topic = ResponseOf<typeof METADATA>["topics"][number];
 type BrokerList = ReadonlyMap<NodeId, Broker>;
+
+/** A client that asks with a later version is told the leader of each partition. */
+const LAST_VERSION_WITH_ONE_NODE = 6;
 
 /** Handles Metadata: tells where the brokers are, and which of them leads each partition. */
 export const metadata: Handler<typeof METADATA> = async (context, request, call) => {
@@ -23,7 +28,7 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
   if (found === undefined) return undefined;
 
   const brokers = await context.brokers.list();
-  const topics = await context.budgets.turns.run(() =>
+  const described = await context.budgets.turns.run(() =>
     [...found].map(
       ([name, logs]): Topic => ({
         name,
@@ -41,11 +46,16 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
     ),
   );
 
+  const needsOneNode =
+    call.version <= LAST_VERSION_WITH_ONE_NODE && servesAllPartitions(context, call);
+  const logs = [...found.values()].flatMap((topic) => ("error" in topic ? [] : topic));
+  const topics = needsOneNode ? atOneNode(context, described, logs, brokers) : described;
+
   // A caller without rights learns only of this node. Without any broker, its client would ignore
   // the answer, and so never report the refusal.
   const isKnown = call.rights.length > 0;
   const controller = isKnown ? leaderOf(node.defaultLog.status(), brokers) : NO_BROKER;
-  const leaders = topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader));
+  const leaders = leadersIn(topics);
   // Admin clients ask every listed broker, and would wait for one that is down.
   const isListed = ({ id, isUp }: Broker): boolean =>
     isKnown ? isUp || id === controller || leaders.includes(id) : id === brokerIdOf(node.nodeId);
@@ -58,6 +68,37 @@ export const metadata: Handler<typeof METADATA> = async (context, request, call)
     operations: asksClusterOperations ? allowed(OF_CLUSTER, "", call) : OPERATIONS_NOT_ASKED,
   };
 };
+
+/**
+ * Names the same node for all partitions. kafkajs loses records if one send goes to several nodes
+ * and only some fail, because its retry leaves out every node that has answered.
+ */
+function atOneNode(
+  { node, random }: KafkaContext,
+  topics: Topic[],
+  logs: readonly LogRef[],
+  brokers: BrokerList,
+): Topic[] {
+  if (new Set(leadersIn(topics)).size <= 1) return topics;
+
+  // If this node lacks a partition, the client must try another, which then names itself.
+  const hasAll = logs.map(({ id }) => node.find(id)).every((log) => log && keepsUp(log));
+  const own = brokerIdOf(node.nodeId);
+  const others = [...brokers.values()].filter(({ id, isUp }) => isUp && id !== own);
+  const leader =
+    hasAll || others.length === 0
+      ? own
+      : (others[randomInteger(random, 0, others.length - 1)] as Broker).id;
+
+  return topics.map((topic) => ({
+    ...topic,
+    partitions: topic.partitions.map((partition) => ({ ...partition, error: "NONE", leader })),
+  }));
+}
+
+function leadersIn(topics: readonly Topic[]): number[] {
+  return topics.flatMap(({ partitions }) => partitions.map(({ leader }) => leader));
+}
 
 /** Returns the broker number of the leader of a log, if clients can reach it. */
 function leaderOf(status: NodeStatus | undefined, brokers: BrokerList): number {

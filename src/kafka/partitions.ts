@@ -1,14 +1,19 @@
+import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_LOG_NAME_LENGTH } from "../common/limits.ts";
 import { unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isTopicName } from "../common/log-id.ts";
 import { isSamePartition, partitionName } from "../common/partition-name.ts";
 import { grants, type RightKind } from "../common/rights.ts";
-import type { LogApi } from "../node/node-api.ts";
+import { leaderIn, type LogApi } from "../node/node-api.ts";
 import type { ServiceContext } from "../service/context.ts";
+import { MAX_TAIL_LAG_MS } from "../service/follower-monitor.ts";
 import { denied, namedLogs } from "../service/logs.ts";
 import type { KafkaCall, KafkaContext } from "./context.ts";
 import { KafkaError } from "./errors.ts";
+
+/** How long a batch waits for a leader to be relayed to. Its connection waits with it. */
+const ELECTION_WAIT_MS = 2000;
 
 /** @throws unless `topic` is a valid name, and the caller has the permission `need` for it */
 export function checkTopic(topic: string, need: RightKind | "any", call: KafkaCall): void {
@@ -64,10 +69,31 @@ export function logOfTopic(
 }
 
 /**
- * Returns the log of a partition that this node leads. A follower could serve reads, but a client
- * would stay with it when it is cut off from the others.
+ * Whether this node also serves the caller in partitions that others lead. Otherwise the caller is
+ * refused there, so that it finds the leader (docs/decisions/0028-one-node-serves-kafkajs.md).
  */
-export async function ledPartition(
+export function servesAllPartitions({ node }: KafkaContext, { session }: KafkaCall): boolean {
+  if (session.seeksLeaders) return false;
+  return (node.defaultLog.recoveredReplica?.clusterVersion() ?? 0) >= SINCE_VERSION.kafkaRelay;
+}
+
+/** Whether this node has the log's new records soon. If not, a reader would wait here in vain. */
+export function keepsUp({ healthy, lagMs = 0 }: LogApi): boolean {
+  return healthy && lagMs <= MAX_TAIL_LAG_MS;
+}
+
+function leads(log: LogApi): boolean {
+  return log.recoveredReplica?.proposals.open === true;
+}
+
+/** @throws LogError NOT_LEADER unless this node leads the log */
+export function ledLog({ service }: KafkaContext, log: LogApi): ServiceContext {
+  if (log.replica().proposals.open) return service.logs.contextOf(log.id);
+  throw new LogError("NOT_LEADER", `${log.nodeId} does not lead the log ${log.name}`);
+}
+
+/** Returns the log of a partition that the caller may read at this node. */
+export async function readablePartition(
   context: KafkaContext,
   topic: string,
   index: number,
@@ -75,10 +101,41 @@ export async function ledPartition(
   call: KafkaCall,
 ): Promise<ServiceContext> {
   const log = await logOfPartition(context, topic, index, need, call);
-  if (!log.replica().proposals.open) {
-    throw new LogError("NOT_LEADER", `${log.nodeId} does not lead the log ${log.name}`);
-  }
-  return context.service.logs.contextOf(log.id);
+  const readsAsFollower = !leads(log) && servesAllPartitions(context, call) && keepsUp(log);
+  return readsAsFollower ? context.service.logs.contextOf(log.id) : ledLog(context, log);
+}
+
+/**
+ * Returns the client address of the log's leader, if this node must relay the caller's change. It
+ * waits out an election, because the caller has few retries and repeats its other batches in each.
+ */
+export async function relayTarget(
+  context: KafkaContext,
+  log: LogApi,
+  call: KafkaCall,
+): Promise<string | undefined> {
+  if (leads(log) || !servesAllPartitions(context, call)) return undefined;
+
+  const leader = otherLeader(log) ?? (await nextLeader(context, log));
+  return call.session.isRelay ? undefined : leader;
+}
+
+/** Waits a while for a leader that takes appends. Returns its address, if it is another node. */
+async function nextLeader({ scheduler }: KafkaContext, log: LogApi): Promise<string | undefined> {
+  const elected = Promise.withResolvers<void>();
+  const cancel = scheduler.after(ELECTION_WAIT_MS, elected.resolve);
+  const stopWatching = log.onChange(() => log.healthy && elected.resolve());
+  await elected.promise;
+
+  cancel();
+  stopWatching();
+  return otherLeader(log);
+}
+
+function otherLeader(log: LogApi): string | undefined {
+  const status = log.status();
+  const leaderId = leaderIn(status) ?? log.nodeId;
+  return leaderId === log.nodeId ? undefined : status.clientAddresses.get(leaderId);
 }
 
 export interface ByTopic<Partition> {

@@ -173,6 +173,10 @@ class CallerSocket implements KafkaSocket {
     return caller;
   }
 
+  credentials(token: string | undefined, leader: string): Readonly<Record<string, string>> {
+    return this.#port.access.credentialsFor(this.#connection, token, leader);
+  }
+
   administered(token: string | undefined, call: AdminCall, result: string, log?: string): void {
     this.#port.access.administered(this.#connection, token, call, result, log);
   }

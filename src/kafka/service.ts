@@ -44,6 +44,7 @@ import {
 import { DELETE_RECORDS, DESCRIBE_LOG_DIRS } from "./protocol/space.ts";
 import { CREATE_PARTITIONS, CREATE_TOPICS, DELETE_TOPICS } from "./protocol/topics.ts";
 import { refusalIn } from "./refusals.ts";
+import { serveRelayed } from "./relayed-connection.ts";
 import { logIn, saslAuthenticate, saslHandshake } from "./sasl.ts";
 import { closeIfCutOff } from "./topic-lookup.ts";
 import { createPartitions, createTopics, deleteTopics } from "./topics.ts";
@@ -64,7 +65,8 @@ function route<A extends Api>(api: A, handler: Handler<A>): Route {
 const ASKS_EACH_BROKER = 3;
 
 const apiVersions: Handler<typeof API_VERSIONS> = async (context, _request, call) => {
-  if (call.version < ASKS_EACH_BROKER && (await closeIfCutOff(context, call))) {
+  call.session.seeksLeaders = call.version >= ASKS_EACH_BROKER;
+  if (!call.session.seeksLeaders && (await closeIfCutOff(context, call))) {
     // This node cannot reach a majority, so the client should ask another. A TCP reset is needed,
     // because kafkajs tries its next broker only if this request fails with a network error.
     call.session.reset();
@@ -131,6 +133,8 @@ export class KafkaService {
       budgets: new KafkaBudgets(node.limits, clock, scheduler),
       coordination: new Coordination(deps),
     };
+    context.kafka.serveRelayed = (call) =>
+      serveRelayed(context, call, (socket) => this.#connect(socket, this.#serveProduce));
   }
 
   /** Stops the coordinator of groups and its timers. */
@@ -139,9 +143,19 @@ export class KafkaService {
   }
 
   connect(socket: KafkaSocket): KafkaConnection {
-    const { budgets, service } = this.#context;
-    return new KafkaConnection(socket, this.#serve, service.pending, budgets);
+    return this.#connect(socket, this.#serve);
   }
+
+  #connect(socket: KafkaSocket, serve: Serve): KafkaConnection {
+    const { budgets, service } = this.#context;
+    return new KafkaConnection(socket, serve, service.pending, budgets);
+  }
+
+  /** A member may name any caller, so it must not reach the other calls by the relay. */
+  readonly #serveProduce: Serve = (message, session, control) =>
+    message.length >= 2 && message.readInt16BE(0) === PRODUCE.key
+      ? this.#serve(message, session, control)
+      : Promise.reject(new KafkaError("INVALID_REQUEST", "only Produce is relayed"));
 
   readonly #serve: Serve = (message, session, control) => {
     const answered = this.#answer(message, session, control);

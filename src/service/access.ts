@@ -52,6 +52,8 @@ const CALLS_OF_ANY_NODE: ReadonlySet<string> = new Set(["Status", "Members"]);
 /** The calls that a follower makes at the leader for an append over HTTP. */
 const RELAYED_CALLS = ["Append", "OpenName", "CheckRepeat", "StoreProgress"] as const;
 export type RelayedCall = (typeof RELAYED_CALLS)[number];
+/** The calls in which a member may name its caller. The last two are for Kafka's clients. */
+const CALLS_FOR_OTHERS: ReadonlySet<string> = new Set([...RELAYED_CALLS, "RelayKafka", "Trim"]);
 
 /**
  * The metadata with which a member names the caller of a relayed call: the name and the serial
@@ -192,6 +194,15 @@ export class AccessControl implements PortGuard {
     return this.#identify(callWithToken("", connection, token));
   }
 
+  /** Does what {@link credentialsOf} does for such a caller. */
+  credentialsFor(
+    connection: Connection,
+    token: string | undefined,
+    leader: string,
+  ): Record<string, string> {
+    return this.credentialsOf(callWithToken("", connection, token), leader);
+  }
+
   /** Logs that such a caller has done what `call` does on the client port. */
   administered(
     connection: Connection,
@@ -266,7 +277,7 @@ export class AccessControl implements PortGuard {
   /** Returns the caller for whom a member makes this call, if it does so. */
   #relayedCaller(call: AnyCall, nodeId: string): Identified | undefined {
     const named = call.headers[CALLER_KEY]?.toString();
-    if (named === undefined || !RELAYED_CALLS.some((one) => one === nameOf(call))) return undefined;
+    if (named === undefined || !CALLS_FOR_OTHERS.has(nameOf(call))) return undefined;
     if (this.#members()?.includes(nodeId) !== true) return undefined;
 
     const [, client, serial = ""] = CERTIFIED_CALLER.exec(named) ?? [];

@@ -43,6 +43,7 @@ const LOG_CALLS: Readonly<Record<keyof LogService, Rule>> = {
   Trace: "inspect",
   ResolveLog: "any",
   ListLogs: "any",
+  RelayKafka: "append",
 };
 
 /**

@@ -4,7 +4,8 @@ import type { ResolvedSetting } from "../node/config/config.ts";
 import type { Counter, NodeMetrics, Series } from "../replica/observers/metrics/metrics.ts";
 import type { NodeApi, LogApi } from "../node/node-api.ts";
 import type { KeyReads } from "../features/keys/read-newest.ts";
-import type { CallNetwork, ServerCall } from "../wire/call-network.ts";
+import type { CallNetwork, ServerCall, ServerDuplex } from "../wire/call-network.ts";
+import type { WireKafkaBytes } from "../wire/messages/log-messages.ts";
 import type { CallQueue } from "../wire/ports/call-queue.ts";
 import type { AppendSpan } from "../wire/tracing.ts";
 import type { KeyDispatchers } from "./key-dispatcher.ts";
@@ -39,9 +40,11 @@ export interface ServiceContext {
     | undefined;
   /** The `host:port` of this node's HTTP port, once the port is open. */
   readonly http: { address?: string };
-  /** The `host:port` that this node gives to Kafka clients, once that port is open. */
-  readonly kafka: { address?: string };
+  /** These are set once the Kafka port is open. The address is the one that clients are given. */
+  readonly kafka: { address?: string; serveRelayed?: (call: RelayKafkaCall) => void };
 }
+
+export type RelayKafkaCall = ServerDuplex<WireKafkaBytes, WireKafkaBytes>;
 
 /** Counts what clients append and read. It costs a few additions for each batch. */
 export class ServiceMetrics {

@@ -7,7 +7,7 @@ import { LEADERLESS_TIMEOUT_MS, type ServiceContext } from "./context.ts";
  * A follower that lags behind the leader's commits by more than this time ends its linearizable
  * tails (streaming reads that follow the log).
  */
-const MAX_TAIL_LAG_MS = 2000;
+export const MAX_TAIL_LAG_MS = 2000;
 
 /**
  * Ends the calls that need a leader, such as linearizable tails, when this node has no leader or

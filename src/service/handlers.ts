@@ -20,7 +20,7 @@ import { CallQueue } from "../wire/ports/call-queue.ts";
 import * as admin from "./admin.ts";
 import { appendStream } from "./append-stream.ts";
 import { append } from "./append.ts";
-import type { ServiceContext } from "./context.ts";
+import type { RelayKafkaCall, ServiceContext } from "./context.ts";
 import { MemberStatusClient } from "./member-status.ts";
 import { getStream, readStream } from "./answer-streams.ts";
 import { publishLog, receiveLog, writeFile } from "./incoming-logs.ts";
@@ -202,6 +202,7 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     Watch: stream(watch),
     ResolveLog: unary(resolveLog),
     ListLogs: unary(listLogs),
+    RelayKafka: duplex(relayKafka),
     GetSettings: unary(admin.getSettings),
     ChangeSettings: unary(admin.changeSettings),
     Trim: unary(admin.trim),
@@ -223,6 +224,11 @@ function handlersOf(logs: ServedLogs, pending: PendingAppends): Handlers {
     WriteFile: unary(writeFile),
     PublishLog: unary(publishLog),
   };
+}
+
+function relayKafka({ kafka, node }: ServiceContext, call: RelayKafkaCall): void {
+  if (kafka.serveRelayed !== undefined) kafka.serveRelayed(call);
+  else refuseDuplex(call, new LogError("UNAVAILABLE", `${node.nodeId} has no Kafka port`));
 }
 
 /**

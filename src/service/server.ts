@@ -29,7 +29,8 @@ const SERVER_OPTIONS = {
  */
 export async function startService(options: ServiceOptions): Promise<Service> {
   const { node, scheduler = systemScheduler } = options;
-  const { Append, AppendStream, GetStream, JoinGroup, ReadStream, Status, Work } = logService();
+  const { Append, AppendStream, GetStream, JoinGroup, ReadStream, RelayKafka, Status, Work } =
+    logService();
   const network = new NodeConnections({ tls: options.tls, toNodes: true });
   const { log, nodeService: service } = createHandlers(options, network);
   const { queue } = service.context;
@@ -41,7 +42,7 @@ export async function startService(options: ServiceOptions): Promise<Service> {
     // Half of the limit holds the appends that have their turn, and the windows of many that wait.
     limits: { ...limits, requestBytes: Math.max(share, 1 / 2) * limits.requestBytes },
     scheduler,
-    streaming: pathsOf(AppendStream, GetStream, JoinGroup, ReadStream, Work),
+    streaming: pathsOf(AppendStream, GetStream, JoinGroup, ReadStream, RelayKafka, Work),
     appends: { paths: pathsOf(Append, AppendStream), arrivals: service.pending.arrivals },
     windowBytes: Math.ceil(share * FLOW_CONTROL_WINDOW_BYTES),
     callsKeep: true,

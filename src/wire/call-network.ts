@@ -14,7 +14,8 @@ export type CallName = keyof Calls;
 /** Calls with one request and many responses. */
 export type ServerStreamName = "Tail" | "Watch";
 /** Calls with many requests and many responses. */
-export type DuplexName = "AppendStream" | "GetStream" | "JoinGroup" | "ReadStream" | "Work";
+export type DuplexName =
+  "AppendStream" | "GetStream" | "JoinGroup" | "ReadStream" | "RelayKafka" | "Work";
 export type UnaryName = Exclude<CallName, ServerStreamName | DuplexName>;
 
 export type RequestOf<Name extends CallName> = Parameters<Calls[Name]["requestSerialize"]>[0];

@@ -22,6 +22,7 @@ const SCOPES: ReadonlyMap<string, CallScope> = new Map(
   Object.entries({
     ResolveLog: "byName",
     ListLogs: "byName",
+    RelayKafka: "byName",
     CreateLog: "byName",
     AddPartitions: "byName",
     DeleteLog: "byName",

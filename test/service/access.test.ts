@@ -72,6 +72,7 @@ const EXPECTED: Readonly<Record<string, readonly string[]>> = {
     "DelayLimit",
     "FindAppends",
     "OpenName",
+    "RelayKafka",
     "StoreProgress",
   ],
   read: ["JoinGroup", "SeekGroup", "Work"],

@@ -36,9 +36,11 @@ export class KafkaPorts {
     return kafka;
   }
 
+  /** @param seeksLeaders false for a client like kafkajs, which a node serves in all partitions */
   connect(
     nodeId: string,
     identify = ANYBODY,
+    seeksLeaders = true,
   ): KafkaCaller & { hangUp(): void; refusals: string[] } {
     const refusals: string[] = [];
     const caller = new KafkaCaller((bytes) => connection.receive(bytes));
@@ -60,6 +62,7 @@ export class KafkaPorts {
       refused: (_, what) => void refusals.push(what),
       identify,
     });
+    connection.seeksLeaders = seeksLeaders;
     return Object.assign(caller, { hangUp: close, refusals });
   }
 

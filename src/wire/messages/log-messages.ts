@@ -35,11 +35,17 @@ export interface LogService {
   readonly Trace: Method<TraceRequest, TraceResponse>;
   readonly ResolveLog: Method<ResolveLogRequest, ResolveLogResponse>;
   readonly ListLogs: Method<ListLogsRequest, ListLogsResponse>;
+  readonly RelayKafka: Method<WireKafkaBytes, WireKafkaBytes>;
 }
 
-export type NotInNamedLog = "ResolveLog" | "ListLogs";
+export type NotInNamedLog = "ResolveLog" | "ListLogs" | "RelayKafka";
 
 export type WireConsistency = "CONSISTENCY_LINEARIZABLE" | "CONSISTENCY_LOCAL";
+
+/** The next bytes of a connection that speaks Kafka's protocol. */
+export interface WireKafkaBytes {
+  readonly content: Uint8Array;
+}
 
 export interface WireHeader {
   readonly name: string;

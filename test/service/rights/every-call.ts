@@ -6,6 +6,8 @@ import { partitionsOfIncoming } from "../../../src/node/named-logs/incoming-log.
 import { DEFAULT_LOG_SETTINGS, settingsFields } from "../../../src/statemachine/settings.ts";
 import type { CallName } from "../../../src/wire/call-network.ts";
 import { encodeRecordBatch } from "../../../src/wire/records/record-batch.ts";
+import { encodeRequest } from "../../../src/kafka/protocol/api.ts";
+import { PRODUCE } from "../../../src/kafka/protocol/data.ts";
 import { Writer } from "../../../src/kafka/protocol/fields.ts";
 import { CONSUMER, subscription } from "../../../src/kafka/protocol/groups.ts";
 import { NO_TOPIC_ID } from "../../../src/kafka/protocol/topics.ts";
@@ -79,6 +81,9 @@ export function clientRequests({ positions, logs, queues }: Targets): Record<Cal
     Trace: [{}, { messages: true }],
     ResolveLog: ofLogs,
     ListLogs: [{}],
+    RelayKafka: logs.map(({ name }) => ({
+      content: encodeRequest(PRODUCE, 8, 0, produceRequest(batchOf(["a"]), name)),
+    })),
     GetSettings: [{}],
     Members: [{}],
     Segments: [{}],

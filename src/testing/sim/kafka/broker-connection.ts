@@ -62,18 +62,15 @@ export class BrokerConnection {
   }
 
   /**
-   * Sends a request in a random version. Resolves with undefined if the connection closes first.
-   * As with the stock clients, a timeout closes it.
+   * Sends a request, by default in a random version. Resolves with undefined if the connection
+   * closes first. As with the stock clients, a timeout closes it.
    */
   call<Request, Response>(
     api: Api<Request, Response>,
     request: NoInfer<Request>,
     timeoutMs: number,
+    version: number = this.#anyVersion(api),
   ): Promise<Response | undefined> {
-    const [min, max] = api.versions;
-    const first = api.key === PRODUCE.key ? FIRST_PRODUCE_VERSION : min;
-    const version = randomInteger(this.#random, first, max);
-
     const number = ++this.#requests;
     this.#socket?.write(encodeRequest(api, version, number, request));
 
@@ -94,6 +91,10 @@ export class BrokerConnection {
 
   close(): void {
     this.#socket?.close();
+  }
+
+  #anyVersion({ key, versions: [min, max] }: Api): number {
+    return randomInteger(this.#random, key === PRODUCE.key ? FIRST_PRODUCE_VERSION : min, max);
   }
 
   #received(bytes: Uint8Array): void {

@@ -1,7 +1,7 @@
 import { type Random, randomInteger } from "../../../common/platform.ts";
 import type { KafkaCode } from "../../../kafka/errors.ts";
 import type { Api } from "../../../kafka/protocol/api.ts";
-import { METADATA } from "../../../kafka/protocol/connect.ts";
+import { API_VERSIONS, METADATA } from "../../../kafka/protocol/connect.ts";
 import type { ClientProcess } from "../calls/client-process.ts";
 import type { SimHost } from "../cluster/host.ts";
 import { pick } from "../faults/nemesis.ts";
@@ -15,6 +15,9 @@ export const BACKOFF_MS = 100;
  * clients may run while other producers flood the log, which slows every commit.
  */
 const CALM_TIMEOUT_MS = 5000;
+
+/** With this version of ApiVersions, a client says that it wants to be sent to the leaders. */
+const SEEKING_VERSION = 3;
 
 /** After these errors, a stock client looks for the leader or coordinator, and tries again. */
 const RETRIABLE: ReadonlySet<KafkaCode> = new Set([
@@ -43,6 +46,8 @@ export class KafkaClient {
   leader: SimHost | undefined;
   /** A node that gets all lookups for as long as it believes that it leads. */
   misledBy: SimHost | undefined;
+  /** If set, the client stays with any node, which then relays its batches and serves its reads. */
+  isRelayed = false;
   readonly #lookupTimeoutMs: number;
   readonly #connections = new Map<string, BrokerConnection>();
   #refreshing: Promise<void> | undefined;
@@ -66,6 +71,7 @@ export class KafkaClient {
     const opened = new BrokerConnection(topic, host, random, broker, (why) =>
       this.reportUnexpected(why),
     );
+    if (!this.isRelayed) void opened.call(API_VERSIONS, {}, this.timeoutMs, SEEKING_VERSION);
     this.#connections.set(key, opened);
     return opened;
   }
@@ -150,6 +156,9 @@ export class KafkaClient {
     if (error === "NONE" && leaderId === undefined) {
       this.reportUnexpected(`Metadata without partition ${this.topic.partition}`);
     }
-    this.leader = this.hostNamed(answer.brokers.find(({ id }) => id === leaderId)?.host);
+    const broker = this.isRelayed
+      ? pick(this.random, answer.brokers)
+      : answer.brokers.find(({ id }) => id === leaderId);
+    this.leader = this.hostNamed(broker?.host);
   }
 }

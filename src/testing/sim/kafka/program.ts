@@ -1,3 +1,4 @@
+import { isDefaultLog } from "../../../common/log-id.ts";
 import type { ClientProcess } from "../calls/client-process.ts";
 import { RestartedProgram } from "../clients/restarted-program.ts";
 import { KafkaClient } from "./client.ts";
@@ -31,6 +32,8 @@ export abstract class KafkaProgram extends RestartedProgram {
   protected async runOnce(host: ClientProcess): Promise<void> {
     // Nothing is promised across two runs, so each has a name of its own.
     const client = new KafkaClient(`${this.name}#${++this.#runs}`, this.#topic, host, this.random);
+    // A relayed request could reach a later log of the same name, which no port can prevent.
+    client.isRelayed = isDefaultLog(this.operations.log) && this.random.next() < 0.5;
     const failed = (thrown: unknown) => client.reportUnexpected(`an exception: ${String(thrown)}`);
     client.keepFresh(this.oneOf(300, 1000, 10_000)).catch(failed);
     await this.main(client).catch(failed);

@@ -90,6 +90,8 @@ export interface SimulationOptions {
   readonly kafka?: boolean | undefined;
   /** If true, the named logs are the partitions of one Kafka topic. It needs `logs` and `kafka`. */
   readonly partitions?: boolean | undefined;
+  /** If true, the named logs are the partitions of one compacted topic. It needs `logs`. */
+  readonly keyedTopic?: boolean | undefined;
   /** If true, a client has many appends with conditions in flight through one producer. */
   readonly conditions?: boolean | undefined;
   /**
@@ -268,6 +270,18 @@ export function drawShortSegments(
 ): Readonly<Record<"segmentRecords" | "compactionWindowMs", number>> {
   const oneOf = chooser(random);
   return { segmentRecords: oneOf(1, 5, 20), compactionWindowMs: oneOf(1, 500, 3000) };
+}
+
+/** Draws a run with a compacted topic, whose tombstones are dropped soon. */
+export function drawKeyedTopic(
+  random: Random,
+  { settings }: SimulationOptions,
+): Partial<SimulationOptions> {
+  const policy = { cleanupPolicy: "compact", minCleanableDirtyRatio: 0 } as const;
+  const limits = { retentionBytes: undefined, retentionMs: undefined };
+  const times = { deleteRetentionMs: chooser(random)(0, 500), snapshotMaxIntervalMs: 1000 };
+  const all = { ...settings, ...policy, ...limits, ...times, segmentMs: 1000 };
+  return { keyedTopic: true, logs: true, settings: all };
 }
 
 /** Draws a compacted log that can change to remote storage, often during a slow compaction. */

@@ -18,6 +18,7 @@ import { withoutFinalLog } from "./final-log.ts";
 import { history } from "./histories.ts";
 import { idleWorkers } from "./idle-workers.ts";
 import { jobTimes } from "./job-times.ts";
+import { keyHome } from "./key-home.ts";
 import { oneLeader } from "./leaders.ts";
 import { overload } from "./overload.ts";
 import { progress } from "./progress.ts";
@@ -140,6 +141,7 @@ export const ALL_CHECKS: readonly Check[] = [
   names,
   conditions,
   newestOfKey,
+  keyHome,
   history,
   refusals,
   delivery,

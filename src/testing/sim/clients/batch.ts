@@ -31,7 +31,7 @@ export function drawBatch(
   client: string,
   number: number,
   random: Random,
-  keys: number | undefined,
+  keys: readonly string[] | undefined,
   headers?: Headers,
 ): DrawnBatch {
   const count = randomInteger(random, 1, 3);
@@ -49,13 +49,13 @@ export function drawBatch(
 }
 
 /**
- * Returns a batch that deletes `key`. `name` identifies the tombstone for the checkers, so it must
- * be unique in the simulation run.
+ * Returns a batch that writes or deletes `key`. `name` identifies its record for the checkers, so
+ * it must be unique in the simulation run.
  */
-export function tombstoneBatch(name: string, key: string): DrawnBatch {
-  const input = inputOf(name, { key, deleted: true }, 0);
+export function keyedBatch(name: string, { key, deleted }: DrawnKey): DrawnBatch {
+  const input = inputOf(name, { key, deleted }, 0);
   const value = nameOfRecord(toBatchRecord(input, plainValues));
-  return { values: [value], keys: [key], deletes: [true], inputs: [input] };
+  return { values: [value], keys: [key], deletes: [deleted], inputs: [input] };
 }
 
 /** Cuts a batch before its second key if the condition is `null`, which refuses several keys. */
@@ -78,9 +78,9 @@ interface DrawnKey {
   readonly deleted: boolean;
 }
 
-function drawKey(random: Random, keys: number): DrawnKey {
+function drawKey(random: Random, keys: readonly string[]): DrawnKey {
   if (random.next() >= KEYED_SHARE) return { key: undefined, deleted: false };
-  const key = `k${randomInteger(random, 1, keys)}`;
+  const key = keys[randomInteger(random, 0, keys.length - 1)];
   return { key, deleted: random.next() < TOMBSTONE_SHARE };
 }
 

@@ -4,7 +4,7 @@ import type { Producer } from "../../../client/producer/producer.ts";
 import type { ErrorCode, LogError } from "../../../common/errors.ts";
 import { randomInteger } from "../../../common/platform.ts";
 import type { AppendOperation } from "../observations/history.ts";
-import { batchFor, type DrawnBatch, tombstoneBatch } from "./batch.ts";
+import { batchFor, type DrawnBatch, keyedBatch } from "./batch.ts";
 import type { Run } from "./program.ts";
 import { Writer } from "./writers.ts";
 
@@ -88,7 +88,8 @@ export class ConditionalWriter extends Writer {
         // it. If the deletion overtook the append, the condition would wrongly become true.
         drawn = batchFor(null, drawn);
         void this.#append(session, drawn, { lastKeyOffset: null });
-        const deletion = tombstoneBatch(`${this.name}.del-${++this.#deletions}-0`, key);
+        const name = `${this.name}.del-${++this.#deletions}-0`;
+        const deletion = keyedBatch(name, { key, deleted: true });
         void this.#append(session, deletion, undefined);
         end++;
       }

@@ -1,5 +1,6 @@
 import type { LogError } from "../../../common/errors.ts";
 import { allowManyListeners } from "../../../common/many-listeners.ts";
+import { partitionOf } from "../../../common/partition-name.ts";
 import type {
   AppendOperation,
   KeyRead,
@@ -12,6 +13,7 @@ import type { ClientEvent } from "../rare-states/list.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { DrawnBatch } from "./batch.ts";
+import { KEYED_TOPIC } from "./keyed-topic.ts";
 
 /**
  * How long a consumer may take to read each record of its backlog. In runs with the smallest size
@@ -56,9 +58,13 @@ export class Operations {
     return this.simulation.time.nowMs;
   }
 
-  /** The number of different keys. Undefined if records have no keys. */
-  get keys(): number | undefined {
-    return this.simulation.options.keys;
+  /** The keys that the log's records may have. Undefined if they have none. */
+  get keys(): readonly string[] | undefined {
+    const { partition, topic } = partitionOf(this.log.name);
+    if (topic === KEYED_TOPIC.name) return KEYED_TOPIC.keys[partition];
+
+    const { keys: length } = this.simulation.options;
+    return length === undefined ? undefined : Array.from({ length }, (_, at) => `k${at + 1}`);
   }
 
   /** True once a client has asked to delete the log. */

@@ -1,7 +1,7 @@
 import { LogError } from "../../../common/errors.ts";
 import type { LogSettings } from "../../../common/log-settings.ts";
 import { randomInteger } from "../../../common/platform.ts";
-import { drawBatch, tombstoneBatch } from "./batch.ts";
+import { drawBatch, keyedBatch } from "./batch.ts";
 import { Program, type Run } from "./program.ts";
 
 /**
@@ -46,7 +46,7 @@ export class PolicyOperator extends Program {
     for (let left = count; left > 0 && !operations.stopped; left--) {
       const number = ++this.#batches;
       const drawn = onlyTombstones
-        ? tombstoneBatch(`${name}-${number}-0`, "k1")
+        ? keyedBatch(`${name}-${number}-0`, { key: "k1", deleted: true })
         : drawBatch(name, number, random, operations.keys);
       const operation = operations.beginAppend(name, drawn);
       await producer.appendBatch(drawn.inputs).then(

@@ -15,7 +15,7 @@ const MAX_BYTES = 1500;
 /** The fraction of records after which a tail's loop pauses while the log grows. */
 const SLOW_SHARE = 0.02;
 /** The history shows this instead of a node id when the library chooses the node. */
-const ANY_NODE = "any node";
+export const ANY_NODE = "any node";
 
 /** Follows the log with one tail, from where its last run ended. */
 export class Follower extends Program {

@@ -1,6 +1,7 @@
 import { isDefaultLog, sequenceOf } from "../../../common/log-id.ts";
 import { isSamePartition, partitionName, partitionOf } from "../../../common/partition-name.ts";
 import { type Random, randomInteger, seededRandom } from "../../../common/platform.ts";
+import { byCreation } from "../../../common/topics.ts";
 import type { SimHost } from "../cluster/host.ts";
 import type { SimLog } from "../cluster/sim-log.ts";
 import type { Simulation } from "../cluster/simulation.ts";
@@ -19,6 +20,7 @@ import { QueueWork } from "./queue-work.ts";
 import { Reader } from "./reader.ts";
 import { Follower, KeyClient, SessionClient } from "./readers.ts";
 import { SingleCalls } from "./single-calls.ts";
+import { TopicKeyClient } from "./topic-keys.ts";
 import { JobWorker, DelayedJobWriter, QueueOperator } from "./workers.ts";
 import { NamedWriter, PlainWriter, QuietWriter } from "./writers.ts";
 
@@ -175,7 +177,16 @@ export class Workload {
     if (maintenance === true) programs.push(new Operator("operator", operations, slower));
     const hasViews = keys !== undefined && settings?.cleanupPolicy?.includes("compact") === true;
     if (hasViews) programs.push(new KeyClient("k1", operations, slower));
-    if (logs === true && operations.simulation.options.partitions !== true) {
+    if (operations.simulation.options.keyedTopic === true) {
+      const partitions = () =>
+        this.named
+          .values()
+          .map((workload) => workload.operations)
+          .toArray()
+          .sort((one, other) => byCreation(one.log, other.log));
+      const [names, rush] = [["v1", "v2", "v3"], () => RUSH_MS] as const;
+      programs.push(...names.map((name) => new TopicKeyClient(name, operations, rush, partitions)));
+    } else if (logs === true && operations.simulation.options.partitions !== true) {
       programs.push(new LogAdminClient("keeper", operations, slower));
     }
     if (conditions === true) programs.push(new ConditionalWriter("e1", operations, slower));

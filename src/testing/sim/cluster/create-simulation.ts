@@ -1,6 +1,7 @@
 import { type Random, seededRandom } from "../../../common/platform.ts";
 import { type Feature, parseMix } from "../faults/mixes.ts";
 import {
+  drawKeyedTopic,
   drawKeyIndex,
   drawLimits,
   drawMaintenance,
@@ -116,6 +117,7 @@ export function createSimulation(run: RunOptions, planted: OptionOverrides = {})
     limits: has("small limits") ? drawLimits(seededRandom(seed ^ 0x0011_3175)) : undefined,
     ...optionsForSetup(run, drawn),
     ...(parseMix(faults).switchesPolicy && drawPolicySwitches(random)),
+    ...(parseMix(faults).hasKeyedTopic && drawKeyedTopic(random, lagged)),
     ...(parseMix(faults).countsRecords && {
       settings: { ...lagged.settings, ...TIME_WINDOWS, ...drawShortSegments(random) },
     }),

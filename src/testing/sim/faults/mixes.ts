@@ -114,6 +114,8 @@ export interface Mix {
   readonly isLight?: true;
   /** If true, an operator switches the log between compaction and remote storage. */
   readonly switchesPolicy?: true;
+  /** If true, clients use the keys of a compacted topic. */
+  readonly hasKeyedTopic?: true;
   /** If true, segments end after few records, windows of time are short, and both change. */
   readonly countsRecords?: true;
   /** The nodes compress with lz4 in place of deflate. */
@@ -196,6 +198,12 @@ export const FAULT_MIXES = {
     kinds: [...KEY_INDEX_FAULTS, ...TRANSFERS, ...DEFAULT_MIX],
     features: ["conditions", "key index"],
     drawn: ["compaction", "encryption"],
+  },
+  /** Clients use the keys of a topic with three partitions, whose compactions drop tombstones. */
+  "topic-keys": {
+    kinds: [...CLIENT_FAULTS, ...TRANSFERS, ...SAME_DISKS, ...MAINTENANCE_FAULTS],
+    features: ["compaction"],
+    hasKeyedTopic: true,
   },
   /** Programs, their links and their addresses fail, in addition to the process faults. */
   clients: { kinds: [...CLIENT_FAULTS, ...PROCESS_FAULTS], features: ["names"] },

@@ -71,9 +71,9 @@ function endExemptions(simulation: Simulation, faults: readonly Fault[]): void {
 
 async function playSteps(operator: SetupOperator): Promise<void> {
   const { client, random, simulation, writer } = operator;
-  const { logs, partitions } = simulation.options;
+  const { keyedTopic, logs, partitions } = simulation.options;
   const [name] = LOG_NAMES;
-  if (logs === true && partitions !== true) {
+  if (logs === true && partitions !== true && keyedTopic !== true) {
     await noteChange(simulation, { name }, () => client.logs.create(name));
   }
 

@@ -55,6 +55,26 @@ describe("a simulated log", () => {
     });
   });
 
+  it("keeps deleted keys of a topic deleted, while compactions drop tombstones", async () => {
+    await sweep({
+      faults: "topic-keys",
+      past: "none",
+      seeds: byTier(1, 8),
+      maxFaultsMs: byTier(10_000, Infinity),
+      inspect: ({ record }, tally) => {
+        for (const { record: ofPartition } of record.namedLogs.logs) {
+          const { appends, keyReads, logs } = ofPartition;
+          const left = new Set(logs[0]?.entries.flatMap(({ values }) => values));
+          const isGone = ({ deletes, outcome, values }) =>
+            outcome === "acknowledged" && deletes[0] && !left.has(values[0]);
+          tally.add("a dropped tombstone", appends.filter(isGone).length);
+          tally.add("a read of a key", keyReads.length);
+        }
+      },
+      moreThan: eachOf(["a dropped tombstone", "a read of a key"]),
+    });
+  });
+
   it("survives segments of few records and short windows of time, which change", async () => {
     await sweep({
       faults: "segments",

@@ -1,3 +1,4 @@
+import { KEYED_TOPIC } from "../../../../../src/testing/sim/clients/keyed-topic.ts";
 import type {
   HeldLogs,
   NamedLogsRecord,
@@ -79,6 +80,17 @@ export const LOGS: readonly OptionOverrides[] = [
       return { programs: { deliveries, imports: [], printed: [], surprises: [] } };
     }),
     message: `was appended to orders (${OLD_LOG}), and is in orders (${LIVE_LOG})`,
+  },
+  {
+    check: "key-home",
+    title: "a partition accepts a key of another one",
+    plant: withLogs(({ logs }) => ({
+      logs: logs.map((log) => {
+        const appends = log.record.appends.map((one) => ({ ...one, keys: [KEYED_TOPIC.keys[0][0]] }));
+        return { ...log, name: "people@1", record: { ...log.record, appends } };
+      }),
+    })),
+    message: "partition 1 of people has accepted the key",
   },
   {
     check: "election-safety",

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, type Shell, waitForOutput } from "./guide-folder.ts";
-import { adapted, type Block, blocksOf, blockWith, fileNameOf, WITH_OUTPUT } from "./pages.ts";
+import { adapted, type Block, blocksOf, blockWith, fileNameOf, markedBlocks, WITH_OUTPUT } from "./pages.ts";
 
 const countLines = (text: string): number => text.split("\n").length;
 
@@ -55,6 +55,32 @@ describe("the programs of the guide", () => {
     const exporting = blocks.find(({ text }) => text === "node exports.mjs\n")!;
     await pressCtrlC(await keepRunning(folder, exporting));
     await pressCtrlC(await keepRunning(folder, exporting));
+  });
+
+  it("move a topic with stray keys, and bring back no deleted or older value", async () => {
+    const page = "docs/reference/keys-and-values.md";
+    const folder = await GuideFolder.create({ oneNode: true });
+    folder.save("move.mjs", blocksOf(page).find(fileNameOf)!.text);
+    await folder.run(`balsa cluster up --detach
+      balsa log create people cleanup.policy=compact key.routing=any --partitions 3
+      balsa kv put --log people@0 changed old
+      balsa kv put --log people@0 changed new
+      balsa kv put --log people@1 deleted old
+      balsa kv del --log people@1 deleted
+      balsa kv put --log people@1 twice old
+      balsa kv del --log people@2 twice`);
+
+    const [create, move] = markedBlocks(page, "template")[0]!.trim().split("\n");
+    expect(await folder.run(`${create} > /dev/null 2>&1; ${move} || echo failed`)).toBe(
+      "left out, because it is in several partitions: twice\nfailed\n",
+    );
+    const listed = JSON.parse(await folder.run("balsa kv ls --log people2 --json"));
+    expect(listed).toMatchObject([{ key: "changed", value: "new" }]);
+    expect(await folder.run("balsa kv get --log people2 changed")).toContain("new");
+
+    const records = await folder.run("balsa tail --log people --key twice -o start -e --json");
+    expect(records.trim().split("\n")).toHaveLength(2);
+    expect(await folder.run(`${move} || true`)).toContain("the new topic has records");
   });
 
   it("keep the same balances in three embedded nodes", async () => {

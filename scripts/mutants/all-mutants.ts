@@ -19,6 +19,7 @@ import { BACKUP_BUGS } from "./bugs/backups.ts";
 import { REPLAY_BUGS } from "./bugs/replay.ts";
 import { RESCUE_BUGS } from "./bugs/rescue.ts";
 import { STORAGE_BUGS } from "./bugs/storage.ts";
+import { TOPIC_KEY_BUGS } from "./bugs/topic-keys.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Every bug that can be planted. */
@@ -37,6 +38,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...NAME_BUGS,
   ...CLIENT_BUGS,
   ...KEY_INDEX_BUGS,
+  ...TOPIC_KEY_BUGS,
   ...LOG_BUGS,
   ...JOURNAL_BUGS,
   ...QUEUE_BUGS,

@@ -3,7 +3,6 @@ import { invalid, type LogError } from "../common/errors.ts";
 import { partitionName } from "../common/partition-name.ts";
 import { topicOf } from "../common/topics.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
-import { looksUpKeys } from "../statemachine/settings.ts";
 import type { ServiceContext } from "./context.ts";
 import { partitionsOfTopic } from "./partitions-beside.ts";
 
@@ -15,7 +14,7 @@ export function hashPartitions(context: LogOnNode): number | undefined {
   if (partitions === undefined) return undefined;
 
   const settings = replicaWithSettings(context)?.settings.current();
-  return settings?.keyRouting === "hash" && looksUpKeys(settings) ? partitions : undefined;
+  return settings?.keyRouting === "hash" ? partitions : undefined;
 }
 
 /**

@@ -1,7 +1,15 @@
 import { describe, expect, it } from "vitest";
 import { eventually } from "../support/until.ts";
 import { GuideFolder, pressCtrlC, type Shell, waitForOutput } from "./guide-folder.ts";
-import { adapted, type Block, blocksOf, blockWith, fileNameOf, markedBlocks, WITH_OUTPUT } from "./pages.ts";
+import {
+  adapted,
+  type Block,
+  blocksOf,
+  blockWith,
+  fileNameOf,
+  markedBlocks,
+  WITH_OUTPUT,
+} from "./pages.ts";
 
 const countLines = (text: string): number => text.split("\n").length;
 

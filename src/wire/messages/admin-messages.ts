@@ -402,8 +402,8 @@ export interface ReadFileResponse {
 
 export interface DiagnosticsRequest {
   /**
-   * With 1 to 32 prefixes, only the metrics whose names begin with one of them are returned.
-   * Otherwise all metrics are returned.
+   * With 1 to 32 prefixes, only the metrics whose names begin with one of them are returned, and
+   * their label `log` has the names of ListLogs. Otherwise all metrics are returned.
    */
   readonly metricPrefixes: readonly string[];
 }

@@ -1073,8 +1073,8 @@ export interface GetRequest {
   /** This has the same meaning as in ReadRequest. */
   readonly minHighWatermark?: number | undefined;
   /**
-   * True if the caller means the whole topic, and relies on the key's hash. The call then fails with
-   * INVALID_ARGUMENT if the topic is compacted or indexed, and a key may be in any partition.
+   * True if the caller means the whole topic, and relies on the key's hash. The call then fails
+   * with INVALID_ARGUMENT if the topic is compacted or indexed, and a key may be in any partition.
    */
   readonly forTopic?: boolean | undefined;
 }
@@ -1177,7 +1177,7 @@ export interface OffsetsResponse {
   readonly lastRecords?: LastOfKeyResponse | null | undefined;
   /** This has the same meaning as in TailResponse. */
   readonly partitions?: number | undefined;
-  /** If the request has last_of_key, this has the same meaning as in ResolveLogResponse. */
+  /** With last_of_key, this has the same meaning as in ResolveLogResponse. */
   readonly hashPartitions?: number | undefined;
 }
 

@@ -57,7 +57,7 @@ describe.each([{ cleanupPolicy: "compact" }, { keyIndex: true }])("With %j", (se
   });
 
   it("and key.routing=hash, a tail of one key needs only its partition", async () => {
-    const { append, client, created } = await started({ ...settings, keyRouting: "hash" });
+    const { append, client, created } = await started(settings);
     await append("people", "a");
     await append("people", "b");
     using _ = breakPartition("people", 0);
@@ -87,7 +87,7 @@ describe("key.routing=any", () => {
   });
 
   it("ends a running watch, and widens the tails of one key", async () => {
-    const { append, client, cluster } = await started({ keyIndex: true, keyRouting: "hash" });
+    const { append, client, cluster } = await started({ keyIndex: true });
     await append("people", "home");
     const [idle, busy] = [client.log("people"), (await cluster.connect()).log("people")];
     await history(idle);
@@ -116,7 +116,7 @@ describe("A handle from before an empty topic was extended", () => {
   };
 
   it.each(Object.entries(READS))("finds the key's new partition for %s", async (_, read) => {
-    const { client, cluster } = await started({ keyIndex: true, keyRouting: "hash" }, 2);
+    const { client, cluster } = await started({ keyIndex: true }, 2);
     const old = client.log("people");
     await read(old);
 

@@ -106,7 +106,7 @@ describe("A read of a topic", () => {
   });
 
   it("of one key has only the key's partition, also as a stream", async () => {
-    const topic = await create(3, { keyIndex: true, keyRouting: "hash" });
+    const topic = await create(3, { keyIndex: true });
     await fill(topic, "2:a 2:b", "?key=k");
 
     expect(await records(topic, "?key=k")).toBe("2:a 2:b");

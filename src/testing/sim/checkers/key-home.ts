@@ -1,11 +1,12 @@
-import { KEYED_TOPIC } from "../clients/keyed-topic.ts";
 import { partitionOf } from "../../../common/partition-name.ts";
+import { KEYED_TOPIC } from "../clients/keyed-topic.ts";
 import { defineCheck } from "./check.ts";
 
 export const keyHome = defineCheck({
   name: "key-home",
   id: "K55 home of a key",
-  sentence: "In a topic with `key.routing=hash`, a key is written only to the partition of its hash.",
+  sentence:
+    "In a topic with `key.routing=hash`, a key is written only to the partition of its hash.",
   skips: ({ namedLogs }) => [namedLogs === undefined && "the run had no named logs"],
   check({ namedLogs }, found) {
     for (const { name, record } of namedLogs?.logs ?? []) {

@@ -5,5 +5,9 @@
 export const KEYED_TOPIC = {
   name: "people",
   partitions: 3,
-  keys: [["k2","k5","k11","k12"],["k3","k4","k6","k7"],["k1","k8","k9","k13"]],
+  keys: [
+    ["k2", "k5", "k11", "k12"],
+    ["k3", "k4", "k6", "k7"],
+    ["k1", "k8", "k9", "k13"],
+  ],
 } as const;

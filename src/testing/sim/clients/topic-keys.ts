@@ -1,6 +1,7 @@
 import type { Log } from "../../../client/log.ts";
 import type { AppendAck } from "../../../client/producer/append-buffer.ts";
 import type { Entry, View } from "../../../client/reading/view.ts";
+import type { AppendInput } from "../../../client/record.ts";
 import { LogError } from "../../../common/errors.ts";
 import { partitionName } from "../../../common/partition-name.ts";
 import { randomInteger } from "../../../common/platform.ts";
@@ -12,6 +13,12 @@ import { Program, type Run } from "./program.ts";
 import { ANY_NODE } from "./readers.ts";
 
 type Value = Pick<Entry, "offset" | "value">;
+
+interface PlacedKey {
+  readonly key: string;
+  readonly at: number;
+  readonly home: Operations;
+}
 
 /**
  * Creates a compacted topic, and uses its keys through the topic's name. Each call goes into the
@@ -76,8 +83,8 @@ export class TopicKeyClient extends Program {
 
     // A tombstone has its name in a header, which `del` cannot give it.
     await using producer = topic.producer();
-    const [input] = drawn.inputs as [DrawnBatch["inputs"][number]];
-    const appending: Promise<AppendAck> =
+    const [input] = drawn.inputs as [AppendInput];
+    const appending =
       typeof input.value === "string"
         ? view.put(key, Buffer.from(input.value), options)
         : producer.append(input, options);
@@ -127,16 +134,17 @@ export class TopicKeyClient extends Program {
 
   #noteRead(home: Operations, key: string, invokedMs: number, found: Value | undefined): void {
     const record = { key: Buffer.from(key), value: found?.value, headers: [] };
-    const answer = found === undefined ? null : { offset: found.offset, value: nameOfRecord(record) };
+    const answer =
+      found === undefined ? null : { offset: found.offset, value: nameOfRecord(record) };
     const settledMs = home.nowMs;
     home.keyReads.push({ client: this.name, nodeId: ANY_NODE, key, invokedMs, settledMs, answer });
   }
 
-  #drawKey(): { at: number; home: Operations; key: string } {
+  #drawKey(): PlacedKey {
     const all = this.#partitions().flatMap((home, at) =>
       (home.keys ?? []).map((key) => ({ at, home, key })),
     );
-    return all[randomInteger(this.random, 0, all.length - 1)] as (typeof all)[number];
+    return all[randomInteger(this.random, 0, all.length - 1)] as PlacedKey;
   }
 
   #draw(key: string): DrawnBatch {

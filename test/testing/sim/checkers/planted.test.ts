@@ -17,10 +17,10 @@ describe("the checks", () => {
   it("have different ids, names and sentences", () => {
     const distinct = (of: (check: (typeof ALL_CHECKS)[number]) => string) =>
       new Set(ALL_CHECKS.map(of)).size;
-    expect(ALL_CHECKS.length).toBe(59);
-    expect(distinct(({ id }) => id)).toBe(59);
-    expect(distinct(({ name }) => name)).toBe(59);
-    expect(distinct(({ sentence }) => sentence)).toBe(59);
+    expect(ALL_CHECKS.length).toBe(60);
+    expect(distinct(({ id }) => id)).toBe(60);
+    expect(distinct(({ name }) => name)).toBe(60);
+    expect(distinct(({ sentence }) => sentence)).toBe(60);
   });
 
   it("each have a planted violation", () => {

@@ -84,9 +84,13 @@ export const LOGS: readonly OptionOverrides[] = [
   {
     check: "key-home",
     title: "a partition accepts a key of another one",
-    plant: withLogs(({ logs }) => ({
+    plant: withLogs(({ changes, logs }) => ({
+      changes: changes.map((change) => ({ ...change, name: "people@1" })),
       logs: logs.map((log) => {
-        const appends = log.record.appends.map((one) => ({ ...one, keys: [KEYED_TOPIC.keys[0][0]] }));
+        const appends = log.record.appends.map((one) => ({
+          ...one,
+          keys: [KEYED_TOPIC.keys[0][0]],
+        }));
         return { ...log, name: "people@1", record: { ...log.record, appends } };
       }),
     })),

@@ -46,6 +46,7 @@
  * - 16: the setting `key.routing`.
  * - 16: `progress` with `inOrder`: a named producer that writes to one partition at a time.
  * - 16: the call `RelayKafka`.
+ * - 16: groups with `passedFrom`.
  *
  * Each log has a version of its own. A named log begins at the version of the default log, and its
  * leader raises it after an upgrade of the default log (docs/internals/logs.md).
@@ -81,4 +82,5 @@ export const SINCE_VERSION = {
   keyRouting: 16,
   producersInOrder: 16,
   kafkaRelay: 16,
+  passedOffsets: 16,
 } as const;

@@ -212,6 +212,12 @@ export function joinGroup(context: ServiceContext, call: Call): void {
   new GroupStream(context, call).start();
 }
 
+interface Commit {
+  readonly next: Offset;
+  readonly mayGoBack: boolean;
+  readonly passedFrom: number | undefined;
+}
+
 class GroupStream {
   readonly #context: ServiceContext;
   readonly #call: Call;
@@ -220,7 +226,9 @@ class GroupStream {
   #share: Share | undefined;
   #committing = false;
   /** The position to commit next, once the commit in progress has been applied. */
-  #wanted: { readonly next: Offset; readonly mayGoBack: boolean } | undefined;
+  #wanted: Commit | undefined;
+  /** The time at which the member has sent its newest message, on its own clock. */
+  #sentMs: number | undefined;
   #ended = false;
 
   constructor(context: ServiceContext, call: Call) {
@@ -244,14 +252,17 @@ class GroupStream {
   #receive(received: Received<JoinGroupRequest>): void {
     if (this.#ended) return;
     try {
-      const { commit, join, mayGoBack = false, share } = accept(received);
+      const { commit, join, mayGoBack = false, passedFrom, sentMs, share } = accept(received);
       if ((this.#place === undefined) !== (join !== null)) {
         throw new LogError("INVALID_ARGUMENT", "the first message joins a group, and no other");
       }
       if (share) this.#share ??= checkedShare(share);
+      this.#sentMs = sentMs ?? this.#sentMs;
       if (join !== null) this.#join(join);
+
       this.#place?.heard();
-      if (commit !== undefined) this.#commit(commit as Offset, mayGoBack);
+      if (sentMs !== undefined && this.#opened !== undefined) this.#answer({ renewedMs: sentMs });
+      if (commit !== undefined) this.#commit({ next: commit as Offset, mayGoBack, passedFrom });
     } catch (thrown) {
       this.#end(LogError.from(thrown));
     }
@@ -285,26 +296,33 @@ class GroupStream {
 
   #activated(opened: PositionOpened, source: SourceId | undefined): void {
     this.#opened = opened;
-    const { epoch, id, next, term, tombstonesGoneTo } = opened;
+    const { epoch, id, next, passedFrom, term, tombstonesGoneTo } = opened;
     const active = {
       producerId: id,
       producerEpoch: epoch,
       nextOffset: next,
       term,
       tombstonesGoneTo,
+      passedFrom,
     };
-    this.#call.write({ active, warning: retentionWarning(this.#context.node, source, this.#call) });
+    const warning = retentionWarning(this.#context.node, source, this.#call);
+    this.#call.write({ active, warning, renewedMs: this.#sentMs });
+  }
+
+  /** Reads no further request while the member does not read the answers. */
+  #answer(answer: Pick<JoinGroupResponse, "committed" | "renewedMs">): void {
+    if (!this.#ended && !this.#call.write({ active: null, ...answer })) this.#call.pause();
   }
 
   /**
    * Commits a position. Only one entry is in flight at a time, so a member that commits often
    * cannot write faster than the log accepts entries.
    */
-  #commit(next: Offset, mayGoBack: boolean): void {
+  #commit(commit: Commit): void {
     if (this.#opened === undefined) {
       throw new LogError("INVALID_ARGUMENT", "only the active member of a group commits");
     }
-    this.#wanted = { next, mayGoBack };
+    this.#wanted = commit;
     if (!this.#committing) void this.#commitWanted(this.#opened);
   }
 
@@ -312,10 +330,10 @@ class GroupStream {
     this.#committing = true;
     try {
       while (this.#wanted !== undefined && !this.#ended) {
-        const { mayGoBack, next: committed } = this.#wanted;
+        const { mayGoBack, next, passedFrom } = this.#wanted;
         this.#wanted = undefined;
-        await this.#context.log.replica().positions.move(id, epoch, committed, mayGoBack);
-        if (!this.#ended && !this.#call.write({ active: null, committed })) this.#call.pause();
+        await this.#context.log.replica().positions.move(id, epoch, next, mayGoBack, passedFrom);
+        this.#answer({ committed: next });
       }
     } catch (thrown) {
       this.#end(LogError.from(thrown));

@@ -73,6 +73,8 @@ export interface OpenedPosition {
    * to a position. The group has missed a deletion only if a later one goes. Omitted if it is 0.
    */
   readonly tombstonesGoneTo?: number | undefined;
+  /** The group has passed over all offsets from this one up to `next`, and delivered no record. */
+  readonly passedFrom?: number | undefined;
   /**
    * Whether the group's latest member has named the topic, and not only this partition. If it is
    * missing, it is true in partition 0, and false in the others.
@@ -116,6 +118,7 @@ export type PositionControl =
       readonly metadata?: StoredText | undefined;
       /** Only a seek has this field. */
       readonly tombstonesGoneTo?: number | undefined;
+      readonly passedFrom?: number | undefined;
       /** Only a named producer has this field. Its `next` then stays as it is. */
       readonly progress?: TopicProgress | undefined;
     }
@@ -288,9 +291,10 @@ export class PositionTable {
     else {
       const name = this.#positions.get(change.id);
       if (name?.epoch === change.epoch) {
-        const { metadata: _replaced, ...kept } = name;
+        const { metadata: _replaced, passedFrom: _outdated, ...kept } = name;
         const { metadata, next, progress } = change;
-        const changed = { ...(metadata && { metadata }), ...tombstonesField(change), next };
+        const fields = { ...tombstonesField(change), ...passedField(change) };
+        const changed = { ...(metadata && { metadata }), ...fields, next };
         this.#put({ ...kept, ...(progress ? { progress } : changed), usedMs: timestamp });
       }
     }
@@ -383,7 +387,8 @@ export class PositionTable {
     const next = nextAfter(name.kind, sequence, recordCount);
     const append = { sequence, next, offset: baseOffset, index, term };
     const latest = [...name.latest, append].slice(-REMEMBERED_APPENDS);
-    this.#positions.set(name.id, { ...name, next, usedMs: timestamp, latest });
+    const { passedFrom: _outdated, ...kept } = name;
+    this.#positions.set(name.id, { ...kept, next, usedMs: timestamp, latest });
     this.#movedMs.delete(name.id);
   }
 
@@ -448,7 +453,7 @@ export function nameControlOf(fields: Record<string, unknown>): PositionControl 
   const metadata = textIn(fields, "metadata");
   if (control === "position" && isCount(id) && isCount(epoch) && isCount(next)) {
     const progress = progressIn(fields);
-    const position = { id, epoch, next, ...tombstonesField(fields) };
+    const position = { id, epoch, next, ...passedField(fields), ...tombstonesField(fields) };
     return metadata && progress && { control, ...position, ...metadata, ...progress };
   }
   if (control !== "open") return generationControlOf(fields);
@@ -461,7 +466,7 @@ export function nameControlOf(fields: Record<string, unknown>): PositionControl 
 function openedFields(opened: OpenedPosition): OpenedPosition {
   const { encrypted, epoch, filter, hash, holder, id, kind, metadata, name, next, source } = opened;
   const { progress } = opened;
-  const rest = { ...(metadata && { metadata }), name, next, ...(progress && { progress }) };
+  const rest = { ...(metadata && { metadata }), name, next, ...passedField(opened) };
   return {
     encrypted,
     epoch,
@@ -471,6 +476,7 @@ function openedFields(opened: OpenedPosition): OpenedPosition {
     id,
     kind,
     ...rest,
+    ...(progress && { progress }),
     ...sourceField(source),
     ...tombstonesField(opened),
     ...wholeTopicField(opened),
@@ -503,6 +509,17 @@ export function tombstonesField({
   return isCount(tombstonesGoneTo) && tombstonesGoneTo > 0 ? { tombstonesGoneTo } : {};
 }
 
+/** Returns the field `passedFrom`, if it is below `next`. */
+export function passedField({
+  next,
+  passedFrom,
+}: {
+  readonly next?: unknown;
+  readonly passedFrom?: unknown;
+}): Pick<OpenedPosition, "passedFrom"> {
+  return isCount(passedFrom) && isCount(next) && passedFrom < next ? { passedFrom } : {};
+}
+
 /** Returns the field `wholeTopic`, if it is set. */
 export function wholeTopicField({
   wholeTopic,
@@ -530,7 +547,8 @@ function openedOf(value: unknown): OpenedPosition | undefined {
   const opened = { kind: kind as PositionKind, id, epoch, hash, name, encrypted, holder, next };
   const metadata = textIn(fields, "metadata");
   const filter = textIn(fields, "filter");
-  const rest = { ...sourceField(source), ...tombstonesField(fields), ...wholeTopicField(fields) };
+  const ofReading = { ...passedField(fields), ...tombstonesField(fields) };
+  const rest = { ...sourceField(source), ...ofReading, ...wholeTopicField(fields) };
   const progress = progressIn(fields);
   return (
     metadata && filter && progress && { ...opened, ...metadata, ...filter, ...progress, ...rest }

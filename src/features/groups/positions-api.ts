@@ -35,9 +35,16 @@ export interface PositionsApi {
   storeProgress(name: string, holder: number, progress?: TopicProgress): Promise<boolean>;
   /**
    * Sets the offset that a consumer group reads next. It can decrease only if `mayGoBack` is set.
+   * @param passedFrom see {@link NamedPosition.passedFrom}
    * @throws LogError PRODUCER_FENCED if `epoch` is not the group's current epoch
    */
-  move(id: number, epoch: number, next: Offset, mayGoBack?: boolean): Promise<void>;
+  move(
+    id: number,
+    epoch: number,
+    next: Offset,
+    mayGoBack?: boolean,
+    passedFrom?: number,
+  ): Promise<void>;
   /** Sets the position of a group. Its members have to join again. */
   seek(group: string, next: Offset, source?: SourceId, options?: GroupSeek): Promise<void>;
   /**
@@ -99,6 +106,8 @@ export interface PositionOpened extends ProducerOpened {
   readonly next: number;
   /** A group needs no tombstone below this offset. Undefined if the log is too old to say. */
   readonly tombstonesGoneTo?: number;
+  /** See {@link NamedPosition.passedFrom}. */
+  readonly passedFrom?: number | undefined;
   readonly progress?: TopicProgress;
 }
 

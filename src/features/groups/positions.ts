@@ -24,6 +24,7 @@ import {
   isGroup,
   MAX_NAMES,
   type OpenedPosition,
+  passedField,
   type SourceId,
   tombstonesField,
   wholeTopicField,
@@ -158,6 +159,7 @@ export class NamedPositions implements Feature, PositionsApi {
       const gone = begins ? this.#tombstonesGone(source, next) : tombstonesField(known ?? {});
       const scope = this.#scopeToStore(known, opening);
       opened = { kind, id, epoch, hash, holder, ...text, next, source, filter, ...gone, ...scope };
+      if (!begins) opened = { ...opened, ...passedField(known ?? {}) };
       if (known?.progress !== undefined) opened = { ...opened, progress: known.progress };
       return [{ control: "open", opened, forgets }];
     });
@@ -172,6 +174,7 @@ export class NamedPositions implements Feature, PositionsApi {
       term,
       barrier: offset,
       ...gone,
+      ...passedField(opened as OpenedPosition),
       ...(progress && { progress }),
     };
   }
@@ -238,16 +241,28 @@ export class NamedPositions implements Feature, PositionsApi {
     return group?.filter && plainText(this.#context, group.filter, group.hash);
   }
 
-  async move(id: number, epoch: number, next: Offset, mayGoBack = false): Promise<void> {
+  async move(
+    id: number,
+    epoch: number,
+    next: Offset,
+    mayGoBack = false,
+    passedFrom?: number,
+  ): Promise<void> {
     const group = this.#changes.stamped.get(id);
     if (!mayGoBack || group?.epoch !== epoch || !needsHold(group, next)) {
-      return this.#move(id, epoch, next, mayGoBack);
+      return this.#move(id, epoch, next, mayGoBack, passedFrom);
     }
     const position = { source: group.source, offset: next };
     return this.#consumers.whileHeld([position], () => this.#move(id, epoch, next, true));
   }
 
-  async #move(id: number, epoch: number, next: Offset, mayGoBack: boolean): Promise<void> {
+  async #move(
+    id: number,
+    epoch: number,
+    next: Offset,
+    mayGoBack: boolean,
+    passedFrom?: number,
+  ): Promise<void> {
     const { log } = this.#context;
     // If the group reads another log, the end of this log does not limit its position.
     const isBounded = !mayGoBack && this.#context.state.positions.get(id)?.source === undefined;
@@ -264,9 +279,11 @@ export class NamedPositions implements Feature, PositionsApi {
 
       // A commit may arrive late, after appends of the group have already moved its position
       // further.
-      const position = mayGoBack ? next : Math.max(next, name.next);
+      const moved = mayGoBack || next > name.next ? { next, passedFrom } : name;
+      const isStored = this.#context.state.clusterVersion >= SINCE_VERSION.passedOffsets;
+      const passed = isStored && passedField(moved);
       const gone = mayGoBack && this.#tombstonesGone(name.source, next);
-      return [{ control: "position", id, epoch, next: position, ...gone }];
+      return [{ control: "position", id, epoch, next: moved.next, ...passed, ...gone }];
     });
   }
 

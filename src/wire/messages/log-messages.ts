@@ -323,6 +323,12 @@ export interface JoinGroupRequest {
    * other members. It may come with `join`, or later if the topic is extended.
    */
   readonly share?: WireGroupShare | null | undefined;
+  /** With `commit`: the member has found no record for its program from this offset up to there. */
+  readonly passedFrom?: number | undefined;
+  /**
+   * The time of sending on the member's own clock. If it is set, the active member gets an answer.
+   */
+  readonly sentMs?: number | undefined;
 }
 
 /** The members are sorted by their ids, and the partitions are dealt to them in turn. */
@@ -391,6 +397,8 @@ export interface JoinGroupResponse {
    * call, and join again without an epoch. Only a member with a `share` gets this.
    */
   readonly revoked?: boolean | undefined;
+  /** The newest `sent_ms` that the leader has received. The lease began no earlier than that. */
+  readonly renewedMs?: number | undefined;
 }
 
 export interface GroupOpened {
@@ -407,6 +415,8 @@ export interface GroupOpened {
    * the tail's position. Unset below cluster version 15.
    */
   readonly tombstonesGoneTo?: number | undefined;
+  /** The `passed_from` of the commit that led to `next_offset`. Unset below cluster version 16. */
+  readonly passedFrom?: number | undefined;
 }
 
 export interface NamesRequest {

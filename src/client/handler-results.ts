@@ -1,4 +1,5 @@
 import { invalid } from "../common/errors.ts";
+import { isPromise } from "../common/realms.ts";
 import { lostFields } from "../wire/input/place-fields.ts";
 import type { Appendable } from "./record.ts";
 import { kindOf } from "./shown-values.ts";
@@ -18,6 +19,15 @@ export function resultsIn(returned: unknown, hasSource: boolean): readonly Appen
     `the handler returned ${kindOf(returned)}, not an array of records`,
     "return [{ key, value }] to append results, or return nothing",
   );
+}
+
+/**
+ * An array of promises, as `records.map(async …)` returns it, is work that has not ended. This
+ * waits for all of them, even if one rejects, so that the next handler never runs beside them.
+ */
+export function awaitReturned(returned: unknown): unknown {
+  if (!Array.isArray(returned) || !returned.some(isPromise)) return returned;
+  return Promise.allSettled(returned).then(() => Promise.all(returned));
 }
 
 /**

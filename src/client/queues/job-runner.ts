@@ -5,7 +5,7 @@ import type { JobOutcome } from "../../wire/messages/log-messages.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import type { LogBinding } from "../connection/log-binding.ts";
 import type { DeadLetters } from "./dead-letters.ts";
-import { resultsIn } from "../handler-results.ts";
+import { awaitReturned, resultsIn } from "../handler-results.ts";
 import { DecodedJob, type HeldJob, type Job } from "./job.ts";
 import { GiveUp, givingUp, verdictOf } from "./job-verdicts.ts";
 import { inOwnContext } from "../own-context.ts";
@@ -51,10 +51,8 @@ export class JobRunner<V> {
     const { deadLetters, handler, queue, source } = this.#settings;
     try {
       if (!id.dead) {
-        return {
-          id,
-          results: this.#encode(await handler(new DecodedJob(job, this.#codec, source.partition))),
-        };
+        const returned = await handler(new DecodedJob(job, this.#codec, source.partition));
+        return { id, results: this.#encode(await awaitReturned(returned)) };
       }
 
       if (deadLetters === undefined) {

@@ -15,8 +15,11 @@ export interface AdvisedGroup {
   readonly position?: string | undefined;
 }
 
+/** The nodes do not know whether a program gives `work` a `position`, which undoes a seek. */
+const UNLESS_OWN = ", unless its program stores the position itself";
+
 export function lostAdvice(group: AdvisedGroup): string {
-  return `${seekCommand(group, "start")} accepts the loss`;
+  return `${seekCommand(group, "start")} accepts the loss${UNLESS_OWN}`;
 }
 
 export function stoppedAdvice(group: AdvisedGroup): string {
@@ -34,7 +37,7 @@ export function stuckAdvice(group: AdvisedGroup): string {
   const skip = seekCommand(group, "OFFSET");
   return (
     "its consumer may hang in a record, or fail there each time; " +
-    `repair and restart it, or skip records for good with ${skip}`
+    `repair and restart it, or skip records for good with ${skip}${UNLESS_OWN}`
   );
 }
 

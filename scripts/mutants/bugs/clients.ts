@@ -115,9 +115,9 @@ export const CLIENT_BUGS: readonly Mutant[] = [
     breaks: "Records whose handlers had not returned at a crash never come again.",
     edits: [
       {
-        file: "client/groups/active-period.ts",
-        find: "Math.min(finished, pool?.oldest ?? Infinity)",
-        replace: "Math.max(finished, pool === undefined ? 0 : -1)",
+        file: "client/groups/handler-pool.ts",
+        find: "    else newest.next = position;",
+        replace: "    else this.#period.finished = newest.next = position;",
       },
     ],
     simulation: CLIENTS,

@@ -74,24 +74,33 @@ export const GROUP_APPEND_OPTIONS: Names<GroupAppendOptions<unknown>> = {
 export interface GroupWorkOptions {
   /**
    * How many handlers run at once, in all partitions together. Records with the same key stay in
-   * order. Default 1.
+   * order. With `position`, each partition has one handler at a time. Default 1.
    */
   readonly concurrency?: number | undefined;
   /** Stops the work. It takes no new records, and finishes those that it has begun. */
   readonly signal?: AbortSignal | undefined;
   /**
    * For a program that stores its position with its data. It is called whenever the member takes a
-   * partition over, and returns the offset of the next record, or nothing for the start.
+   * partition over, and returns what the program has stored, or nothing for the start.
    */
-  readonly position?: ((partition: number) => OwnPosition | Promise<OwnPosition>) | undefined;
+  readonly position?: ((partition: number) => MaybePosition | Promise<MaybePosition>) | undefined;
   /**
    * Called when the member's handlers for a partition have ended, and it stops reading it. Another
-   * member takes over when this has returned, unless this member's lease was already over.
+   * member takes over when this has returned, unless this member's lease was already over. The
+   * handlers of other partitions go on meanwhile, unless `autoCommit` is false.
    */
   readonly onRevoked?: ((partition: number) => unknown) | undefined;
 }
 
-type OwnPosition = number | bigint | null | undefined;
+/** The position that a program has stored for one partition. */
+export interface StoredPosition {
+  /** The value that `group.logId` had when the offset was stored. */
+  readonly logId: string;
+  /** The offset of the next record. A string must consist of digits. */
+  readonly offset: number | bigint | string;
+}
+
+type MaybePosition = StoredPosition | null | undefined;
 
 export const GROUP_WORK_OPTIONS: Names<GroupWorkOptions> = {
   concurrency: true,
@@ -148,6 +157,11 @@ export interface Group<V = Uint8Array> extends AsyncDisposable {
   ): Promise<AppendAck[]>;
   /** Sets the position of the group; the loop continues there. An offset needs one partition. */
   seek(from: From, options?: CallOptions): Promise<void>;
+  /**
+   * Identifies the log or topic whose offsets the records have. It is another after a restore or a
+   * rescue. Store it with a `position`. It is known before any handler or `position` is called.
+   */
+  readonly logId: string | undefined;
   /** The partitions that this member reads at the moment. */
   readonly partitions: readonly PartitionProgress[];
   /**

@@ -1,10 +1,14 @@
+import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
+import { logSuffix, messageAbout, nameInCommand } from "../../common/log-hints.ts";
 import { confirmedNames } from "../admin/names.ts";
-import type { CallOptions, ClientContext } from "../connection/calls.ts";
+import { type CallOptions, type ClientContext, logIdOf } from "../connection/calls.ts";
 import { placeOfPosition, type PositionPlace } from "../topics/positions-of-source.ts";
 import { Topic } from "../topics/topic.ts";
 
 /** One partition that a group reads, and the place of its position. */
 export interface GroupPartition extends PositionPlace {
+  /** Its index among the partitions that the group reads, so 0 for a source such as `orders@2`. */
+  readonly index: number;
   readonly source: ClientContext;
   /** The group's log, as the program has named it. */
   readonly own: ClientContext;
@@ -13,8 +17,10 @@ export interface GroupPartition extends PositionPlace {
 /** The partitions that a group reads, by their index in {@link topic}. */
 export class GroupPartitions {
   readonly topic: Topic;
+  readonly name: string;
+  /** Whether the group reads another log than the one that stores its position. */
+  readonly hasSource: boolean;
   readonly #own: ClientContext;
-  readonly #name: string;
   readonly #readsOwnLog: boolean;
   /** The positions in another log that were looked up so far. */
   readonly #places = new Map<number, PositionPlace>();
@@ -24,12 +30,27 @@ export class GroupPartitions {
     const source = sourceName === undefined ? own : own.forLog(sourceName);
     this.#readsOwnLog = source.binding.givenName === own.binding.givenName;
     this.topic = Topic.of(this.#readsOwnLog ? own : source);
+    this.name = name;
+    this.hasSource = source.binding.name !== own.binding.name;
     this.#own = own;
-    this.#name = name;
   }
 
   get first(): GroupPartition {
-    return { home: this.#own, name: this.#name, source: this.sourceAt(0), own: this.#own };
+    return { home: this.#own, name: this.name, index: 0, source: this.sourceAt(0), own: this.#own };
+  }
+
+  /** A restore keeps the id of a log, but gives its offsets to other records, in a new cluster. */
+  get logId(): string | undefined {
+    const { clusterId, id } = this.sourceAt(0).binding;
+    if (clusterId === undefined || id === undefined) return undefined;
+    return `${clusterId}/${id || DEFAULT_LOG_NAME}`;
+  }
+
+  /** @param text what the group does in this partition, such as "waits" */
+  warn(partition: number, text: string): void {
+    const { binding, mistakes } = this.topic.known[partition] ?? this.sourceAt(0);
+    const group = `the group ${JSON.stringify(this.name)}`;
+    mistakes?.notify(messageAbout(binding.nameInHints, `${group} ${text}`));
   }
 
   sourceAt(index: number): ClientContext {
@@ -38,14 +59,15 @@ export class GroupPartitions {
 
   async at(index: number, signal: AbortSignal): Promise<GroupPartition> {
     const source = this.sourceAt(index);
-    if (this.#readsOwnLog) return { home: source, name: this.#name, source, own: this.#own };
+    const read = { index, source, own: this.#own };
+    if (this.#readsOwnLog) return { home: source, name: this.name, ...read };
 
     const has = async (...query: Parameters<typeof positionIn>) =>
       (await positionIn(...query)) !== undefined;
     const place =
       this.#places.get(index) ??
-      (await placeOfPosition(this.#own, this.#name, source, index, has, { signal }));
-    return { ...this.#places.getOrInsert(index, place), source, own: this.#own };
+      (await placeOfPosition(this.#own, this.name, source, index, has, { signal }));
+    return { ...this.#places.getOrInsert(index, place), ...read };
   }
 
   /** Returns the position that the log has for a partition, if any. */
@@ -53,6 +75,24 @@ export class GroupPartitions {
     const { home, name } = await this.at(index, signal);
     return positionIn(home, name, { signal });
   }
+}
+
+/** Returns the id by which a request names the source. It is undefined for the group's own log. */
+export async function sourceIdOf(
+  { home, source }: GroupPartition,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  return source.binding.name === home.binding.name ? undefined : logIdOf(source, { signal });
+}
+
+/** Returns the command that a hint advises to move the group in this one partition. */
+export function seekCommand({ home, name, source }: GroupPartition, to: number | "start"): string {
+  // The bare name of a group would mean all partitions of its source.
+  const isFirstOfSource =
+    source.binding.name !== home.binding.name && source.binding.partitions > 1;
+  const position = nameInCommand(isFirstOfSource ? `${name}@0` : name);
+  // The default log is named too, or the tail would add the name of the group's source.
+  return `\`balsa group seek ${position} --to ${to}${logSuffix(home.binding.nameInHints)}\``;
 }
 
 async function positionIn(

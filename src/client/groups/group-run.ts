@@ -2,19 +2,62 @@ import { LogError } from "../../common/errors.ts";
 import { allowManyListeners } from "../../common/many-listeners.ts";
 import { Scope } from "../../common/scope.ts";
 import { Semaphore } from "../../common/semaphore.ts";
+import type { ClientContext } from "../connection/calls.ts";
+import type { Appendable, LogRecord } from "../record.ts";
+import { PartitionFailures } from "../topics/partition-failures.ts";
+import type { GroupOptions } from "./group-api.ts";
+import type { GroupPartitions } from "./group-partitions.ts";
+import { ReadBudget } from "./read-budget.ts";
+
+export type HandlerResults = readonly Appendable<unknown>[];
+
+/** Returns the index at which the delivery ends that begins with `records[first]`. */
+export type EndOfDelivery = (records: readonly LogRecord[], first: number) => number;
+
+/** The side of the program: a call of `work`, or a loop. */
+export interface Consumer<V> {
+  readonly concurrency: number;
+  readonly waitsOutOutages: boolean;
+  readonly endOfDelivery: EndOfDelivery;
+  /** Resolves with the results, or with undefined if a loop was left before it had finished. */
+  handle(records: readonly LogRecord<V>[]): Promise<HandlerResults | undefined>;
+  readonly position?: ((partition: number) => Promise<unknown>) | undefined;
+  readonly onRevoked?: ((partition: number) => Promise<unknown>) | undefined;
+}
 
 /** What the partitions share during one call of `work`, or one loop. */
-export class GroupRun {
-  readonly concurrency: number;
-  /** A partition holds a place while the program runs for it. */
-  readonly places: Semaphore;
+export class GroupRun<V> {
+  readonly partitions: GroupPartitions;
+  /** The context of the name that the group reads. */
+  readonly topic: ClientContext;
+  readonly options: GroupOptions<V>;
+  readonly consumer: Consumer<V>;
+  /** A handler holds a permit while it runs. */
+  readonly permits: Semaphore;
+  readonly budget: ReadBudget;
+  readonly failures: PartitionFailures;
+  /** The pools of handlers that have unfinished records. */
+  readonly busyPools = new Set<unknown>();
+  /** How many calls of `onRevoked` are running. */
+  revocations = 0;
   readonly #scope = new Scope();
-  readonly #failures: unknown[] = [];
+  #failure: { readonly thrown: unknown } | undefined;
 
-  constructor(concurrency: number, ...stops: readonly AbortSignal[]) {
-    this.concurrency = concurrency;
-    this.places = new Semaphore(concurrency);
-    allowManyListeners(this.#scope.signal);
+  constructor(
+    partitions: GroupPartitions,
+    options: GroupOptions<V>,
+    consumer: Consumer<V>,
+    stops: readonly AbortSignal[],
+  ) {
+    this.partitions = partitions;
+    this.topic = partitions.sourceAt(0);
+    this.options = options;
+    this.consumer = consumer;
+    this.permits = new Semaphore(consumer.concurrency);
+    this.budget = new ReadBudget(this.topic.background);
+    this.failures = new PartitionFailures(this.topic, consumer);
+
+    allowManyListeners(this.signal);
     for (const stop of stops) this.#scope.follow(stop);
   }
 
@@ -28,13 +71,23 @@ export class GroupRun {
   }
 
   fail(thrown: unknown): void {
-    this.#failures.push(thrown);
+    this.#failure ??= { thrown };
     this.stop();
+  }
+
+  /** Handles the failure of a partition: fails the run, or waits until it is time to try again. */
+  async failOrPause(index: number, thrown: unknown): Promise<void> {
+    const isKnown = this.failures.has(index);
+    if (!this.failures.outlasts(index, thrown)) return this.fail(thrown);
+
+    // The warning comes after the pause, in which the other partitions may fail too.
+    await this.failures.pause(this.signal);
+    if (!isKnown && !this.signal.aborted) this.partitions.warn(index, `waits: ${thrown.message}`);
   }
 
   /** Throws the first failure, which may have caused the others. */
   throwIfFailed(): void {
-    if (this.#failures.length > 0) throw this.#failures[0];
+    if (this.#failure !== undefined) throw this.#failure.thrown;
   }
 
   [Symbol.dispose](): void {

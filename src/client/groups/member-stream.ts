@@ -23,11 +23,15 @@ export interface Results {
   readonly expect: AppendExpectation | undefined;
 }
 
+export type CommitDetails = Pick<JoinGroupRequest, "mayGoBack" | "passedFrom">;
+
 /** What a stream needs of its member. */
 export interface StreamOwner {
   /** Returns what the member tells the leader if it reads several partitions. */
   readonly share: () => WireGroupShare | undefined;
   readonly activated: (opened: GroupOpened) => void;
+  /** Called when the lease is known to have begun anew, at this time or later. */
+  readonly renewed: (sinceMs: number) => void;
   /** Called when the leader asks the member to hand the partition over. */
   readonly revoked: () => void;
 }
@@ -43,6 +47,9 @@ export class MemberStream {
   readonly #ended: PromiseWithResolvers<LogError> = Promise.withResolvers();
   readonly #owner: StreamOwner;
   #hasSentShare = false;
+  #hasLeft = false;
+  /** Nodes of release 0.13 answer no heartbeat, so one that is sent counts there. */
+  #isAnswered = true;
   #opened: GroupOpened | undefined;
   /** The scope that ends when the stream ends. */
   readonly #life = new Scope();
@@ -72,7 +79,7 @@ export class MemberStream {
       end: (error) => this.#end(error ?? new LogError("UNAVAILABLE", "the stream was ended")),
     };
     this.#call = channel.duplex("JoinGroup", listener, false);
-    this.#call.write({ join, ...this.#newShare() });
+    this.#call.write({ join, ...this.#heartbeat() });
     this.#live(Math.min(HEARTBEAT_MS, join.leaseMs / 3));
   }
 
@@ -89,10 +96,10 @@ export class MemberStream {
    * Commits the position `next`. Resolves when the log has it, and rejects if the stream ends
    * first.
    */
-  async commit(next: number, mayGoBack: boolean): Promise<void> {
+  async commit(next: number, details: CommitDetails): Promise<void> {
     this.#life.signal.throwIfAborted();
     this.#commit = { ...Promise.withResolvers<void>(), next };
-    this.#call.write({ join: null, commit: next, mayGoBack });
+    this.#call.write({ join: null, commit: next, ...details });
     await this.#commit.promise;
   }
 
@@ -154,6 +161,7 @@ export class MemberStream {
 
   /** Leaves the group, so that another member can take over. */
   leave(): void {
+    this.#hasLeft = true;
     this.#cancelSign?.();
     if (!this.#life.signal.aborted) this.#call.end();
   }
@@ -167,7 +175,12 @@ export class MemberStream {
   /** Sends heartbeats. If the leader hears nothing, it activates another member. */
   #live(everyMs: number): void {
     this.#cancelSign = this.#context.scheduler.after(everyMs, () => {
-      this.#call.write({ join: null, ...this.#newShare() });
+      this.#call.write({ join: null, ...this.#heartbeat() });
+      // On a slow link, the answers wait behind the records that are on their way.
+      const { binding, clock } = this.#context;
+      const silentMs = this.#isAnswered ? binding.congestion(this.address)() : 0;
+      if (this.#opened !== undefined) this.#owner.renewed(clock.nowMs() - silentMs);
+
       if (!this.#isBusy && this.#appends === 0) this.#results?.close();
       this.#isBusy = false;
       this.#live(everyMs);
@@ -175,29 +188,34 @@ export class MemberStream {
   }
 
   /** The share is sent once: with the join, or later if the topic is extended. */
-  #newShare(): Pick<JoinGroupRequest, "share"> {
+  #heartbeat(): Pick<JoinGroupRequest, "sentMs" | "share"> {
     const share = this.#hasSentShare ? undefined : this.#owner.share();
-    if (share === undefined) return {};
-    this.#hasSentShare = true;
-    return { share };
+    this.#hasSentShare ||= share !== undefined;
+    return { sentMs: Math.floor(this.#context.clock.nowMs()), ...(share && { share }) };
   }
 
-  #receive({ active, committed, revoked, warning }: JoinGroupResponse, group: string): void {
+  #receive(message: JoinGroupResponse, group: string): void {
+    const { active, committed, renewedMs, revoked, warning } = message;
     if (this.#life.signal.aborted) return;
-    this.heardMs = this.#context.clock.nowMs();
+    // A leader that was replaced answers heartbeats too, so only the other answers prove it alive.
+    if (active !== null || renewedMs === undefined) this.heardMs = this.#context.clock.nowMs();
     if (warning !== undefined) {
       this.#context.mistakes?.report(`the group ${JSON.stringify(group)}`, warning, () => warning);
     }
 
+    if (committed !== undefined && committed === this.#commit?.next) {
+      this.#commit.resolve();
+      this.#commit = undefined;
+    }
+    if (this.#hasLeft) return;
+
     if (active !== null) {
       this.#opened = active;
+      this.#isAnswered = renewedMs !== undefined;
       this.#owner.activated(active);
     }
+    if (active !== null || renewedMs !== undefined) this.#owner.renewed(renewedMs ?? this.heardMs);
     if (revoked === true) this.#owner.revoked();
-
-    if (committed === undefined || committed !== this.#commit?.next) return;
-    this.#commit.resolve();
-    this.#commit = undefined;
   }
 
   #end(reason: LogError): void {

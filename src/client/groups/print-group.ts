@@ -43,7 +43,7 @@ export async function printGroup(
   let printed: LogRecord | undefined;
   let left = count ?? Number.POSITIVE_INFINITY;
   // The group commits the records of a write only when the loop has asked for the next ones.
-  for await (const part of group.parts((records) => inWrites(records, output.maxBytes))) {
+  for await (const part of group.arrays((records, first) => endOfWrite(records, first, output))) {
     const records = part.slice(0, left);
     try {
       await within(abandon, output.write(records));
@@ -59,19 +59,13 @@ export async function printGroup(
   if (printed !== undefined) await commitUnlessReplaced(group, printed);
 }
 
-function* inWrites(records: LogRecord[], maxBytes: number): Generator<LogRecord[]> {
-  let part: LogRecord[] = [];
+function endOfWrite(records: readonly LogRecord[], first: number, output: RecordOutput): number {
   let bytes = 0;
-  for (const record of records) {
-    const size = printedSize(record);
-    if (part.length > 0 && bytes + size > maxBytes) {
-      yield part;
-      [part, bytes] = [[], 0];
-    }
-    part.push(record);
-    bytes += size;
+  for (let at = first; at < records.length; at++) {
+    bytes += printedSize(records[at] as LogRecord);
+    if (at > first && bytes > output.maxBytes) return at;
   }
-  yield part;
+  return records.length;
 }
 
 /** An estimate of the bytes that the numbers and names of a record take in JSON. */

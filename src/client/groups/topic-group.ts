@@ -1,7 +1,7 @@
 import { invalid, LogError } from "../../common/errors.ts";
 import { allowManyListeners } from "../../common/many-listeners.ts";
 import { randomHex } from "../../common/platform.ts";
-import { Scope, sleep, within } from "../../common/scope.ts";
+import { Scope, within } from "../../common/scope.ts";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -9,6 +9,7 @@ import {
   openScope,
   withOutcome,
 } from "../connection/calls.ts";
+import { isFinal } from "../connection/retries.ts";
 import { checkSeekIsGiven } from "../producer/append-arguments.ts";
 import type { AppendAck } from "../producer/append-buffer.ts";
 import type { OpenWorkers } from "../queues/queue.ts";
@@ -24,8 +25,9 @@ import {
 } from "../reading/read-options.ts";
 import type { Appendable, LogRecord } from "../record.ts";
 import { kindOf } from "../shown-values.ts";
-import { type Processed, replaced } from "./active-period.ts";
-import { closed, LogGroup } from "./group.ts";
+import { offsetsOf, type Processed, replaced } from "./active-period.ts";
+import { closed, Commits } from "./commits.ts";
+import { Generation } from "./generation.ts";
 import {
   GROUP_WORK_OPTIONS,
   type GroupAppendOptions,
@@ -34,47 +36,41 @@ import {
   type GroupWorkOptions,
   type PartitionProgress,
 } from "./group-api.ts";
+import { GroupLoop } from "./group-loop.ts";
 import { type GroupPartition, GroupPartitions } from "./group-partitions.ts";
-import { GroupRun } from "./group-run.ts";
+import { type EndOfDelivery, GroupRun } from "./group-run.ts";
 import { GroupStart, needsOnePartition, offsetInTopic } from "./group-start.ts";
-import { checkWorkArguments, type ItemsOf, isWaitedOut } from "./group-work.ts";
-import { byPartition, spansPartitions } from "./records-by-partition.ts";
+import { checkWorkArguments, GroupWork } from "./group-work.ts";
+import { Membership } from "./membership.ts";
+import { PartitionHandlers } from "./partition-handlers.ts";
 
 /** The results of this many records fit into one entry if each has up to 4 KB. */
 const DEFAULT_MAX_RECORDS = 1000;
 const MEMBER_ID_BYTES = 8;
 
-/** An item that waits for the body of the loop, which says whether it has finished it. */
-interface Offer<Item> {
-  readonly item: Item;
-  readonly answer: (isFinished: boolean) => void;
-}
-
 /**
- * A member of a consumer group. It joins the group in each partition, with one {@link LogGroup} for
- * each. The leaders of the partitions decide in which of them it is active.
+ * A member of a consumer group. It joins the group in each partition, and the leaders of the
+ * partitions decide in which of them it is active.
  */
 export class TopicGroup<V> implements GroupConsumer<V> {
+  skipped = 0;
   readonly #context: ClientContext;
-  readonly #name: string;
   readonly #options: GroupOptions<V>;
   readonly #workersOfClient: OpenWorkers;
   readonly #onClosed: () => void;
   readonly #partitions: GroupPartitions;
   readonly #start: GroupStart;
-  /** The members by the index of their partition. */
-  readonly #members = new Map<number, LogGroup<V>>();
-  readonly #first: LogGroup<V>;
+  readonly #generation: Generation;
+  /** The commits of each partition, by its index. */
+  readonly #commits = new Map<number, Commits<V>>();
+  readonly #first: Commits<V>;
   /** Ends when the signal aborts or `close` is called. The program then gets no more records. */
   readonly #reading = new Scope();
-  #isRead = false;
+  /** The running `work` or loop. */
+  #run: GroupRun<V> | undefined;
   /** The end of the running `work`. */
   #working: Promise<unknown> | undefined;
   #memberId: string | undefined;
-  /** The generation in which the program has received its latest record. */
-  #generation = 0;
-  /** Whether a partition was lost since then, with records that are not committed. */
-  #hasLostRecords = false;
   #isClosed = false;
 
   constructor(
@@ -93,46 +89,47 @@ export class TopicGroup<V> implements GroupConsumer<V> {
       );
     }
 
+    const onSkipped = (offsets: number) => {
+      this.skipped += offsets;
+      return options.onSkipped?.(offsets);
+    };
     this.#context = context;
-    this.#name = name;
-    this.#options = options;
+    this.#options = { ...options, onSkipped };
     this.#workersOfClient = workersOfClient;
     this.#onClosed = onClosed;
     this.#partitions = new GroupPartitions(context, name, options.source);
     this.#start = new GroupStart(this.#partitions, options.from ?? "start", keyFilter(options));
-    this.#first = this.#memberIn(0, this.#partitions.first);
+    this.#generation = new Generation(this.#partitions.topic, options.autoCommit === false);
+    this.#first = this.#commitsIn(this.#partitions.first);
 
     allowManyListeners(this.#reading.signal);
     this.#reading.signal.addEventListener("abort", () => this.#leaveIfStopped());
     this.#reading.follow(options.signal);
   }
 
-  get skipped(): number {
-    return this.#all.reduce((sum, { skipped }) => sum + skipped, 0);
+  get logId(): string | undefined {
+    return this.#partitions.logId;
   }
 
   get committed(): number | undefined {
-    return this.#hasOnePartition ? this.#first.committed : undefined;
+    return this.#hasOnePartition ? this.#first.membership.committed : undefined;
   }
 
   get generation(): number {
-    return this.#hasOnePartition ? this.#first.generation : this.#generation;
+    return this.#generation.current;
   }
 
   get lag(): number {
-    if (this.#hasOnePartition) return this.#first.lag;
+    if (this.#hasOnePartition) return progressOf(this.#first).lag;
     return this.partitions.reduce((sum, { lag }) => sum + lag, 0);
   }
 
   get partitions(): PartitionProgress[] {
-    return this.#all
-      .filter(({ hasTurn }) => hasTurn)
-      .map(({ committed = 0, lag, partition }) => ({ partition, committed, lag }))
-      .sort((one, other) => one.partition - other.partition);
+    return this.#active.map(progressOf).sort((one, other) => one.partition - other.partition);
   }
 
-  get #all(): LogGroup<V>[] {
-    return [...this.#members.values()];
+  get #active(): Commits<V>[] {
+    return [...this.#commits.values()].filter(({ membership }) => membership.period !== undefined);
   }
 
   get #hasOnePartition(): boolean {
@@ -143,34 +140,33 @@ export class TopicGroup<V> implements GroupConsumer<V> {
     handler: (record: LogRecord<V>) => unknown,
     options: GroupWorkOptions = {},
   ): Promise<void> {
-    checkWorkArguments("work", handler, options, GROUP_WORK_OPTIONS);
-    await this.#work(handler, options, (tail, ended) => tail.recordsUntil(ended));
+    checkWorkArguments("work", handler, options, GROUP_WORK_OPTIONS, this.#options.from);
+    await this.#work((records) => handler(records[0] as LogRecord<V>), atMost(1), options);
   }
 
   async workBatches(
     handler: (records: LogRecord<V>[]) => unknown,
     options: GroupWorkOptions & BatchesOptions = {},
   ): Promise<void> {
-    checkWorkArguments("workBatches", handler, options, {
-      ...GROUP_WORK_OPTIONS,
-      maxRecords: true,
-    });
-    const { maxRecords = DEFAULT_MAX_RECORDS } = options;
+    const names = { ...GROUP_WORK_OPTIONS, maxRecords: true } as const;
+    checkWorkArguments("workBatches", handler, options, names, this.#options.from);
+    const { maxRecords } = options;
     checkBatchesOptions(this.#context, { maxRecords });
-    await this.#work(handler, options, (tail, ended) => tail.batchesUntil(ended, { maxRecords }));
+    // The handler may change its array.
+    await this.#work((records) => handler([...records]), atMost(maxRecords), options);
   }
 
-  #work<Item extends Processed<V>>(
-    handler: (item: Item) => unknown,
+  #work(
+    handler: (records: readonly LogRecord<V>[]) => unknown,
+    endOfDelivery: EndOfDelivery,
     options: GroupWorkOptions,
-    itemsOf: ItemsOf<V, Item>,
   ): Promise<void> {
     return this.#workersOfClient.run(options.signal, async (ofClient) => {
       if (this.#isClosed) throw closed();
-      this.#checkIsIdle();
+      using work = new GroupWork(this.#partitions, handler, endOfDelivery, options);
+      const run = this.#beginRun(work, ofClient);
 
-      using run = new GroupRun(options.concurrency ?? 1, ofClient, this.#reading.signal);
-      this.#working = this.#inEach(run, (member) => member.work(run, handler, itemsOf, options));
+      this.#working = this.#inEach(run, (handlers) => handlers.run().then(() => handlers.leave()));
       await this.#working;
       this.#working = undefined;
       run.throwIfFailed();
@@ -178,104 +174,83 @@ export class TopicGroup<V> implements GroupConsumer<V> {
   }
 
   [Symbol.asyncIterator](): AsyncGenerator<LogRecord<V>, void, void> {
-    return this.#iterate((tail, ended) => tail.recordsUntil(ended));
+    return this.#loop(atMost(1), (records) => records[0] as LogRecord<V>);
   }
 
   batches(options: BatchesOptions = {}): AsyncGenerator<LogRecord<V>[], void, void> {
     checkBatchesOptions(this.#context, options);
-    const { maxRecords = DEFAULT_MAX_RECORDS } = options;
-    return this.#iterate((tail, ended) => tail.batchesUntil(ended, { maxRecords }));
+    return this.arrays(atMost(options.maxRecords));
   }
 
-  /** Works like `batches`, but `split` divides each array. It is for `balsa tail --group`. */
-  parts(
-    split: (records: LogRecord<V>[]) => Iterable<LogRecord<V>[]>,
-  ): AsyncGenerator<LogRecord<V>[], void, void> {
-    return this.#iterate(async function* (tail, ended) {
-      for await (const records of tail.batchesUntil(ended, { maxRecords: DEFAULT_MAX_RECORDS })) {
-        yield* split(records);
-      }
-    });
+  /** Works like `batches`, but the caller decides where an array ends. */
+  arrays(endOfDelivery: EndOfDelivery): AsyncGenerator<LogRecord<V>[], void, void> {
+    return this.#loop(endOfDelivery, (records) => [...records]);
   }
 
-  #iterate<Item extends Processed>(itemsOf: ItemsOf<V, Item>): AsyncGenerator<Item, void, void> {
-    return interruptible((ended) => this.#loop(ended, itemsOf));
-  }
-
-  /** Runs a loop of the program. The run has one place, so there is one offer at a time. */
-  async *#loop<Item extends Processed>(
-    ended: AbortSignal,
-    itemsOf: ItemsOf<V, Item>,
+  #loop<Item>(
+    endOfDelivery: EndOfDelivery,
+    itemOf: (records: readonly LogRecord<V>[]) => Item,
   ): AsyncGenerator<Item, void, void> {
-    if ((this.#options.autoCommit ?? null) === null) throw needsAutoCommit(this.#name);
-    this.#checkIsIdle();
+    const loop = new GroupLoop<V>(endOfDelivery);
+    return interruptible((ended) =>
+      loop.items(itemOf, () => {
+        const { autoCommit = null } = this.#options;
+        if (autoCommit === null) throw needsAutoCommit(this.#partitions.name);
+        const run = this.#beginRun(loop, ended);
+        return [run, this.#inEach(run, (handlers) => handlers.run())];
+      }),
+    );
+  }
 
-    using run = new GroupRun(1, this.#reading.signal, ended);
-    let wanted = Promise.withResolvers<Offer<Item> | undefined>();
-    const take = (item: Item) => new Promise<boolean>((answer) => wanted.resolve({ item, answer }));
-    const running = this.#inEach(run, (member) => member.loop(run, itemsOf, take));
-    void running.then(() => wanted.resolve(undefined));
-
-    let offer: Offer<Item> | undefined;
-    try {
-      while ((offer = await wanted.promise) !== undefined) {
-        wanted = Promise.withResolvers();
-        yield offer.item;
-        offer.answer(true);
-      }
-    } finally {
-      run.stop();
-      offer?.answer(false);
-      await running;
+  #beginRun(consumer: GroupWork<V> | GroupLoop<V>, stop: AbortSignal): GroupRun<V> {
+    if (this.#run !== undefined) {
+      const hint = "call client.group again for a second member";
+      throw invalid("the group is already being read", hint);
     }
-    run.throwIfFailed();
+    const stops = [stop, this.#reading.signal];
+    return (this.#run = new GroupRun(this.#partitions, this.#options, consumer, stops));
   }
 
   /** Reads each partition, also those that are added, until the run has ended. Never rejects. */
-  async #inEach(run: GroupRun, read: (member: LogGroup<V>) => Promise<void>): Promise<void> {
+  async #inEach(
+    run: GroupRun<V>,
+    read: (handlers: PartitionHandlers<V>) => Promise<void>,
+  ): Promise<void> {
     const { signal } = run;
     const readAt = async (index: number): Promise<void> => {
-      const member = this.#members.get(index) ?? (await this.#waitForMember(index, signal));
-      if (member !== undefined) await read(member);
+      while (!this.#commits.has(index) && !signal.aborted) {
+        try {
+          this.#commitsIn(await this.#partitions.at(index, signal));
+        } catch (thrown) {
+          if (!signal.aborted) await run.failOrPause(index, thrown);
+        }
+      }
+      const commits = this.#commits.get(index);
+      if (commits !== undefined) await read(new PartitionHandlers(run, commits, this.#generation));
     };
 
-    this.#isRead = true;
     const reads: Promise<void>[] = [];
-    const stopped = within(signal, Promise.withResolvers<never>().promise).catch(() => undefined);
     const begin = () => reads.push(readAt(reads.length).catch((thrown) => run.fail(thrown)));
     this.#partitions.topic.follow(signal, begin);
-    await stopped;
+    await within(signal, Promise.withResolvers<never>().promise).catch(() => undefined);
     await Promise.all(reads);
 
-    this.#isRead = false;
+    run[Symbol.dispose]();
+    this.#run = undefined;
     this.#leaveIfStopped();
   }
 
-  /** Looks up the place of a position, through any outage. Returns undefined after a stop. */
-  async #waitForMember(index: number, signal: AbortSignal): Promise<LogGroup<V> | undefined> {
-    const { closing, policy, scheduler } = this.#context;
-    while (!signal.aborted) {
-      try {
-        return this.#memberIn(index, await this.#partitions.at(index, signal));
-      } catch (thrown) {
-        if (!signal.aborted && (closing.aborted || !isWaitedOut(policy, thrown))) throw thrown;
-      }
-      await sleep(scheduler, policy.maxMs, signal).catch(() => undefined);
-    }
-    return undefined;
-  }
-
-  #memberIn(index: number, partition: GroupPartition): LogGroup<V> {
-    const create = () =>
-      new LogGroup<V>(partition, this.#options, {
-        reading: this.#reading.signal,
+  #commitsIn(partition: GroupPartition): Commits<V> {
+    const { index } = partition;
+    return this.#commits.getOrInsertComputed(index, () => {
+      const membership = new Membership(partition, this.#options, {
         firstOffset: (signal) => this.#start.firstOffset(index, signal),
         share: () => (this.#hasOnePartition ? undefined : { memberId: this.#id, partition: index }),
-        lostRecords: () => (this.#hasLostRecords = true),
-        hasLostRecords: () => this.#hasLostRecords,
-        beforeDelivery: () => this.#updateGeneration(),
+        lostRecords: () => (this.#generation.hasLostRecords = true),
       });
-    return this.#members.getOrInsertComputed(index, create);
+      this.#generation.memberships.push(membership);
+      return new Commits(membership, this.#options);
+    });
   }
 
   /** The ids sort by age, so the oldest member keeps partition 0 whoever joins. */
@@ -285,40 +260,22 @@ export class TopicGroup<V> implements GroupConsumer<V> {
     return this.#memberId;
   }
 
-  /**
-   * Changes the generation, which happens only between two records. A program then drops what it
-   * has collected from all partitions, so the others repeat their records too.
-   */
-  #updateGeneration(): void {
-    const hasLostRecords = this.#hasLostRecords;
-    this.#hasLostRecords = false;
-    if (this.#hasOnePartition) {
-      this.#generation = this.#first.generation;
-    } else if (hasLostRecords || this.#generation === 0) {
-      this.#generation = Math.max(this.#generation, this.#first.generation) + 1;
-      if (hasLostRecords) for (const member of this.#members.values()) member.repeatUncommitted();
-    }
-  }
-
-  #checkIsIdle(): void {
-    if (!this.#isRead) return;
-    throw invalid("the group is already being read", "call client.group again for a second member");
-  }
-
   async commit(upTo?: Processed<V>, options: CallOptions = {}): Promise<void> {
     this.#context.mistakes?.checkOptions("group.commit()", options, CALL_OPTIONS);
-    if (this.#hasOnePartition) return this.#first.commit(upTo, options);
+    // The caller may be `onRevoked`, which does not know how far a running handler has come.
+    const onlyFinished = (this.#run?.revocations ?? 0) > 0;
+    if (this.#hasOnePartition) return this.#first.commit(upTo, options, onlyFinished);
 
     // A partition with nothing to commit may be starting at the program's position, and would fail.
-    const parts: [LogGroup<V>, Processed<V> | undefined][] =
+    const parts: [Commits<V>, Processed<V> | undefined][] =
       upTo === undefined
-        ? this.#all.filter((member) => member.hasUncommitted).map((member) => [member, undefined])
+        ? this.#active.filter(hasNews).map((commits) => [commits, undefined])
         : [...byPartition(upTo)].map(([partition, records]) => [this.#of(partition), records]);
-    if (!this.#all.some(({ hasTurn }) => hasTurn)) throw replaced();
+    if (this.#active.length === 0) throw replaced();
 
-    const commits = parts.map(([member, records]) => member.commit(records, options));
-    await Promise.allSettled(commits);
-    await Promise.all(commits);
+    const calls = parts.map(([commits, records]) => commits.commit(records, options, onlyFinished));
+    await Promise.allSettled(calls);
+    await Promise.all(calls);
   }
 
   async append<W = V | string | Uint8Array>(
@@ -329,19 +286,21 @@ export class TopicGroup<V> implements GroupConsumer<V> {
 
     const [partition = 0, ...others] = byPartition(given?.commit).keys();
     if (others.length > 0) throw spansPartitions([partition, ...others]);
-    const member = this.#of(partition);
+    const commits = this.#of(partition);
     try {
-      return await member.append(inputs, given);
+      return await commits.append(inputs, given);
     } catch (thrown) {
-      member.recoverAfterBody();
+      // A partition without a further record would not notice that its records must come again.
+      const isGivenUp = !isFinal(LogError.from(thrown)) || given.signal?.aborted === true;
+      if (isGivenUp) commits.membership.period?.stopReading();
       throw thrown;
     }
   }
 
-  #of(partition: number): LogGroup<V> {
-    const member = this.#members.get(partition);
-    if (member === undefined) throw replaced();
-    return member;
+  #of(partition: number): Commits<V> {
+    const commits = this.#commits.get(partition);
+    if (commits === undefined) throw replaced();
+    return commits;
   }
 
   async seek(from: From, options: CallOptions = {}): Promise<void> {
@@ -374,8 +333,9 @@ export class TopicGroup<V> implements GroupConsumer<V> {
     let hasMoved = false;
     try {
       for (const [index, next] of [...offsets.entries()].reverse()) {
-        const member = this.#memberIn(index, await this.#partitions.at(index, signal));
-        await (member.hasTurn ? member.seek(next, signal) : member.seekForOthers(next, signal));
+        const commits = this.#commitsIn(await this.#partitions.at(index, signal));
+        const isActive = commits.membership.period !== undefined;
+        await (isActive ? commits.seek(next, signal) : commits.seekForOthers(next, signal));
         hasMoved = true;
       }
     } catch (thrown) {
@@ -388,7 +348,7 @@ export class TopicGroup<V> implements GroupConsumer<V> {
     this.#reading[Symbol.dispose]();
     if (this.#working !== undefined) await this.#working;
     this.#start.cancel(closed());
-    await Promise.all(this.#all.map((member) => member.close()));
+    await Promise.all(this.#commits.values().map((commits) => commits.close()));
     this.#isClosed = true;
     this.#onClosed();
   }
@@ -402,12 +362,50 @@ export class TopicGroup<V> implements GroupConsumer<V> {
    * loop runs first.
    */
   #leaveIfStopped(): void {
-    if (!this.#reading.signal.aborted || this.#isRead || this.#first.hasLeft) return;
+    if (!this.#reading.signal.aborted || this.#run !== undefined) return;
     this.#context.scheduler.defer(() => {
       this.#start.cancel(closed());
-      for (const member of this.#members.values()) void member.leave();
+      for (const commits of this.#commits.values()) void commits.leave();
     });
   }
+}
+
+function atMost(count: number = DEFAULT_MAX_RECORDS): EndOfDelivery {
+  return (_, first) => first + count;
+}
+
+function progressOf<V>({ membership }: Commits<V>): PartitionProgress {
+  const { committed = 0 } = membership;
+  const { binding, seenEnd } = membership.partition.source;
+  return { partition: binding.partition, committed, lag: Math.max(0, seenEnd - committed) };
+}
+
+/** Whether a commit of all received records would move the group. */
+function hasNews<V>({ membership: { committed = 0, period } }: Commits<V>): boolean {
+  return period !== undefined && period.received > Math.max(period.began, committed);
+}
+
+/**
+ * Divides the records that a program commits by their partition.
+ * @throws LogError INVALID_ARGUMENT if they are not records of a loop
+ */
+function byPartition<V>(records: Processed<V>): Map<number, LogRecord<V>[]> {
+  offsetsOf(records);
+  const all = [records].flat();
+  if (all.every(({ partition }) => Number.isInteger(partition))) {
+    return Map.groupBy(all, ({ partition }) => partition);
+  }
+  throw invalid(
+    "the record to commit has no partition, and the group reads several",
+    "give the record or the array that the loop received",
+  );
+}
+
+function spansPartitions(partitions: readonly number[]): LogError {
+  return invalid(
+    `one append cannot commit records of several partitions (${partitions.join(", ")})`,
+    "collect the records by their field partition, or use batches(), whose arrays never mix them",
+  );
 }
 
 function needsAutoCommit(group: string): LogError {

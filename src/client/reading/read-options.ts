@@ -95,6 +95,12 @@ export interface BatchesOptions {
 
 /** This is twice the default size limit of a producer's batch, so that one read is enough. */
 export const DEFAULT_MAX_BYTES = 512 * 1024;
+const LEAST_MAX_BYTES = 64 * 1024;
+
+/** The partitions of a reader share the default size of a message, down to a useful size. */
+export function maxBytesOfPartition(partitions: number): number {
+  return Math.max(LEAST_MAX_BYTES, Math.floor(DEFAULT_MAX_BYTES / partitions));
+}
 
 export const FROM_NAMES: Names<Exclude<From, string>> = onlyOneOf({
   offset: true,

@@ -41,6 +41,7 @@ async function start(loop: Loop, length: number, name = "orders") {
   const { cluster, simulation } = rig;
   const own = await cluster.result(rig.caller("n1").connect());
   if (name !== "orders") {
+    await cluster.result(own.log("orders").admin.changeSettings({ keyRouting: "any" }));
     await cluster.result(own.logs.extend("orders", 2, { confirmMovedKeys: true }));
   }
   const log = own.log(name);

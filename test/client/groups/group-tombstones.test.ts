@@ -109,6 +109,29 @@ describe("A group whose tombstone a deadline has forced out", () => {
   });
 });
 
+describe("A program whose own position is before a dropped tombstone", () => {
+  it("fails at every start, until it begins again without a position", async () => {
+    const { client, cluster, compactOften, deleteA } = await withKeys();
+    await read(client, 2);
+    await deleteA();
+    await read(client, 1);
+    await compactOften();
+    const group = client.group("copy", { source: "orders" });
+    const position = () => ({ logId: group.logId ?? "", offset: 2 });
+
+    for (const _ of ["first", "second"]) {
+      const working = group.work(() => Promise.reject(new Error("delivered")), { position });
+      const hint = expect.stringContaining("again by deleting its stored position");
+      await expect(working).rejects.toMatchObject({ code: "OFFSET_TRIMMED", hint });
+    }
+
+    const keys: unknown[] = [];
+    void group.work(({ key }) => void keys.push(key), { position: () => undefined });
+    await cluster.until(() => keys.length === 2);
+    expect(keys).toEqual(["b", "c"]);
+  });
+});
+
 describe("A group that begins after tombstones were dropped", () => {
   it("continues with a new member", async () => {
     const { bills, compactOften, deleteA, values } = await withKeys();

@@ -96,6 +96,23 @@ describe("A group's work", () => {
     await expect(again).rejects.toThrow("at 2");
   });
 
+  it("waits for the promises in a returned array, and commits nothing if one rejects", async () => {
+    await using setting = await start(noKeys(4));
+    const { cluster, orders } = setting;
+    const stored: number[] = [];
+    const store = async ({ offset }: LogRecord) => {
+      if (offset === 2) throw new Error("no");
+      await cluster.sleep(2000);
+      stored.push(offset);
+    };
+
+    const working = orders.group("h").workBatches((all) => all.map(store), { maxRecords: 2 });
+
+    await expect(working).rejects.toThrow("no");
+    const { groups } = await orders.admin.names();
+    expect([stored, groups[0]?.nextOffset]).toEqual([[0, 1, 3], 2]);
+  });
+
   it("rejects with an error of onUndecodable, and does not take it for an outage", async () => {
     await using setting = await start(noKeys(1));
     const failure = new Error("no");

@@ -8,8 +8,8 @@ function print(sizes: readonly number[], count?: number, signal?: AbortSignal) {
   const records = sizes.map((size, offset) => ({ offset, value: Buffer.alloc(size), headers: [] }));
   const committed: number[] = [];
   const group = {
-    async *parts(split: (all: unknown[]) => Iterable<unknown>) {
-      yield* split(records);
+    async *arrays(endOf: (all: unknown[], first: number) => number) {
+      for (let at = 0; at < records.length;) yield records.slice(at, (at = endOf(records, at)));
     },
     [Symbol.asyncDispose]: () => Promise.resolve(),
     commit: async ({ offset }: LogRecord) => void committed.push(offset),

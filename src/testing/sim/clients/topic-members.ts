@@ -85,7 +85,8 @@ function startMember(
         tenures.push({ member, partition, fromMs: simulation.time.nowMs });
         const name = partitionName(topic, partition);
         // Reading the records would cost time, and other members do that during the faults.
-        return (await client.log(name).offsets()).highWatermark;
+        const { highWatermark } = await client.log(name).offsets();
+        return { logId: group.logId ?? "", offset: highWatermark };
       },
       onRevoked: (partition) => host.sleep(REVOKING_MS).then(() => release(partition)),
     });

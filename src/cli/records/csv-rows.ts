@@ -56,6 +56,8 @@ export class CsvRows {
   #line = 1;
   #dialect: Dialect | undefined;
   #header: Header | undefined;
+  /** It is known until the first row, which begins there unless blank lines come between. */
+  #lineBelowHeader: number | undefined;
 
   static async open(options: CsvOptions): Promise<CsvRows> {
     return new CsvRows(await import("csv-parse/sync"), options);
@@ -162,6 +164,7 @@ export class CsvRows {
 
     if (this.#header === undefined) {
       this.#header = this.#headerOf(cells);
+      this.#lineBelowHeader = this.#line + lines.length;
       return undefined;
     }
     if (this.#repeatsHeader(cells, this.#header)) return undefined;
@@ -184,6 +187,13 @@ export class CsvRows {
         "if the row is whole, add a line end",
       );
     }
+    if (missing.length > 0 && this.#line > (this.#lineBelowHeader ?? this.#line)) {
+      throw this.#refusal(
+        `has fewer cells than line ${line}, which stands apart like a title`,
+        `${HEADER_HINT}; if it is the header, delete the blank lines below it`,
+      );
+    }
+    this.#lineBelowHeader = undefined;
 
     const key = keyColumn === undefined ? undefined : (cells[keyColumn] ?? "");
     if (key === "") {

@@ -69,6 +69,7 @@ describe("A CSV file", () => {
   it.each([",", ";", "\t", "|"])("is refused with a title above its %j", async (separator) => {
     const tables = [separatedBy(separator), `"id"${separator}"note"\n`];
     const titles = ["Orders", '"Orders"', separator === "," ? "Orders; May" : "Orders, May"];
+    titles.push(["Orders", "May", "2027"].join(separator));
 
     for (const input of titles.flatMap((title) => tables.map((rows) => `${title}\n\n${rows}`))) {
       await expect(rowsOf([Buffer.from(input)], {}).next()).rejects.toThrow(/^line 3 .* line 1/);
@@ -76,7 +77,7 @@ describe("A CSV file", () => {
   });
 
   it.each<[string, string, string, CsvOptions?]>([
-    ["rows without their last cells", "a,b\n1\n2,", '{"a":"1","b":""}{"a":"2","b":""}'],
+    ["rows without their last cells", "a,b\n1\n\n2\n", '{"a":"1","b":""}{"a":"2","b":""}'],
     ["quotes in bare cells", '5";b\n27" screen;6"\n', '{"5\\"":"27\\" screen","b":"6\\""}'],
     ["a quote at the start of a cell", 'a,b\n"""x"" y",z\n', '{"a":"\\"x\\" y","b":"z"}'],
     ["the index of a data frame", ",a\n0,x\n", '{"":"0","a":"x"}'],

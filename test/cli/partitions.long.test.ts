@@ -1,3 +1,6 @@
+import { mkdtempDisposable } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { asTable } from "../../src/cli/output/output.ts";
 import { eventually } from "../support/until.ts";
@@ -153,6 +156,16 @@ describe("a log with partitions, whose name begins with a dash", () => {
     await run("config set key.routing=any --log people");
     expect(await run("log extend people --partitions 4", 3)).toContain("--partitions 4 --yes");
     await run("log extend people --partitions 4 --yes");
+  });
+
+  it("is restored to an offset only in a partition that the command names", async () => {
+    await using scratch = await mkdtempDisposable(join(tmpdir(), "balsa-partitions-"));
+    const folder = join(scratch.path, "backups");
+    await run(`backup create ${folder}`);
+
+    const restore = `restore ${folder} --data-dir ${scratch.path}/restored --dry-run --to 1`;
+    expect(await run(`${restore} --log=-t`, 3)).toContain("its own name: -t@0 to -t@2");
+    expect(await run(`${restore} --log=-t@0`)).toContain("  -t@0: up to offset 1 ");
   });
 
   it("is deleted only as a whole", async () => {

@@ -21,6 +21,15 @@ describe("a message about a named log", () => {
     );
   });
 
+  it.each([
+    ["t@0", "it is full", "log t@0: it is full"],
+    ["t", "log t@2: it is full", "log t@2: it is full"],
+    ["t@0", "log t: the setting is invalid", "log t: the setting is invalid"],
+    ["t@1", "log t@0: it is full", "log t@1: log t@0: it is full"],
+  ])("tells the partition %s from its topic in: %s", (log, message, named) => {
+    expect(messageAbout(log, message)).toBe(named);
+  });
+
   it("keeps the details of its error", () => {
     const details = { outcome: "unknown", actualOffset: null, term: 3, retryAfterMs: 7 } as const;
     const error = new LogError("TIMEOUT", "it failed", details);

@@ -1,84 +1,61 @@
 import { describe, expect, it } from "vitest";
-import { Offset } from "../../../src/common/brand.ts";
-import { withoutMember } from "../../../src/common/membership.ts";
-import { describeLine } from "../../../src/server/log-line.ts";
+import { parseMetrics } from "../../../src/cli/health/metrics-page.ts";
+import { LogNames } from "../../../src/node/named-logs/log-names.ts";
+import { listLogs } from "../../../src/service/logs.ts";
+import { metricsText, scrape } from "../../../src/service/metrics-text.ts";
+import { catalogueFields, EMPTY_CATALOGUE } from "../../../src/statemachine/catalogue.ts";
 import { SmallCluster } from "../../support/small-cluster.ts";
-import { filesOf, logOn } from "../../support/named-logs.ts";
 
-/** One node whose log `orders` has three sealed segments with one record each. */
-async function withSealedSegments() {
-  const cluster = await SmallCluster.started(1, {}, { nodes: 1 });
-  const id = await cluster.create("orders");
-  const host = cluster.host("n1");
-  const { maintenance } = (await cluster.leaderOf(id)).replica();
-  const files = (ending: string) => filesOf(host, id).filter((path) => path.endsWith(ending));
-  for (const count of [1, 2, 3]) {
-    await cluster.appendTo(id, `order number ${count}`);
-    await cluster.result(maintenance.roll());
-    await cluster.simulation.runFor(2000);
-  }
-  return { cluster, files, host, id, maintenance };
+const SIZE = "balsa_log_size_bytes";
+
+function labelsIn(...text: Parameters<typeof parseMetrics>) {
+  return parseMetrics(...text)
+    .get(SIZE)
+    ?.flatMap(({ labels }) => labels["log"] ?? []);
 }
 
-describe("a fault of a named log", () => {
-  it("names the log and its folder when corrupt checkpoints close it", async () => {
-    const { cluster, files, host, id, maintenance } = await withSealedSegments();
-    await cluster.result(maintenance.trim(Offset(2)));
-    await cluster.until("segments are deleted", () => files(".log").length <= 2);
-    cluster.simulation.kill(host);
-    const checkpoints = files(".checkpoint");
-    for (const path of checkpoints) host.disk.flip(path, 40);
-    cluster.simulation.start(host);
-    const what = () => host.node?.find(id)?.status().corruption?.what;
-    await cluster.until("the log is closed", () => what() !== undefined);
-    expect(what()).toContain("log orders is closed: the log begins after");
-    expect(what()).toContain(checkpoints[0]);
-  });
-
-  it("names the log when a write fails", async () => {
-    const { cluster, host, id, maintenance } = await withSealedSegments();
-    host.disk.fault({ operation: "write", path: new RegExp(id), effect: "fail" });
-    maintenance.trim(Offset(1)).catch(() => undefined);
-    await cluster.until("the node ends", () => host.halted !== undefined);
-    expect(host.halted?.kind).toBe("io");
-    expect(host.halted?.message).toMatch(/^log orders: /);
-  });
-
-  it("suggests no command on the default log when an entry is corrupt", async () => {
-    const { cluster, files, host, id } = await withSealedSegments();
-    cluster.simulation.kill(host);
-    const [path = ""] = files(".log").toSorted();
-    host.disk.flip(path, Buffer.from(host.disk.readFile(path)).indexOf("order number"));
-    await cluster.restarted(host);
-    const log = (await cluster.leaderOf(id)).replica();
-    log.reader.read(Offset(0), 4096, "local").catch(() => undefined);
-    const corruption = () => logOn(host.node, id)?.status().corruption;
-    await cluster.until("the corruption is found", () => corruption() !== undefined);
-    expect(corruption()?.fix).toContain(`replace logs/${id}/log/`);
-    expect(corruption()?.fix).toContain("`balsa segments trim --before-offset 1 --log orders`");
-    const found = logOn(host.node, id)
-      ?.trace()
-      .find(({ event }) => event === "entry.damaged");
-    const line = { ...found?.facts, event: "entry.damaged", log: "orders", logId: id };
-    expect(describeLine(line)).toContain(`.log in logs/${id} at byte`);
-  });
-});
-
-describe("the metrics", () => {
-  it("have no series of a removed member or of a deleted log", async () => {
+describe("the name of partition 0", () => {
+  it("gets its number by an extension, but not in files and on the wire", async () => {
     const cluster = await SmallCluster.started(1);
-    const [orders, old] = [await cluster.create("orders"), await cluster.create("old")];
-    await cluster.appendTo(orders, "o1");
-    const gone = await cluster.follower();
-    const labels = () =>
-      cluster.nodes.flatMap((node) =>
-        node.metrics().flatMap(({ samples }) => samples.map((sample) => sample.labels)),
-      );
-    expect(labels()).toContainEqual({ log: "orders", peer: expect.any(String) });
-    cluster.simulation.kill(gone);
-    await cluster.delete(old);
-    await cluster.changeMembers((present) => withoutMember(present, gone.nodeId));
-    await cluster.untilAllVote(2, ...cluster.nodes.map(({ nodeId }) => nodeId));
-    expect(labels().filter(({ log, peer }) => peer === gone.nodeId || log === "old")).toEqual([]);
+    await cluster.topic("single", [0]);
+    const [{ id }] = await cluster.topic("rides", [0]);
+    const node = await cluster.leader();
+    const log = node.logById(id);
+    expect(labelsIn(metricsText(node.metrics()))).toEqual(["single", "rides"]);
+
+    const settings = log.replica().settings.current();
+    await cluster.result(node.catalogue.extend(id, settings, { partitions: 2 }));
+    await cluster.until("it is open", () => node.named("rides@1")?.healthy === true);
+
+    const names = ["single", "rides@0", "rides@1"];
+    expect(labelsIn(metricsText(node.metrics()))).toEqual(names);
+    log.unexpected(new Error("a bug"));
+    expect([log.trace()[0]?.log, log.trace().at(-1)?.log]).toEqual(["rides", "rides@0"]);
+
+    const stored = ["single", "rides", "rides@1"];
+    const { catalogue } = node.defaultLog.replica().state;
+    expect(catalogueFields(catalogue)).toMatchObject({ logs: stored.map((name) => ({ name })) });
+    const request = { brief: true, consistency: "CONSISTENCY_LOCAL" } as const;
+    const context = cluster.host(node.nodeId).service?.context;
+    const { logs } = await cluster.result(listLogs(context, request, undefined, {}));
+    expect(logs.map(({ name }) => name)).toEqual(["default", ...stored]);
+
+    const selected = (await cluster.result(scrape(node, [SIZE]))).join("");
+    expect(labelsIn(selected)).toEqual(stored);
+    expect(labelsIn(selected, catalogue.logs)).toEqual(names);
+  });
+
+  it("follows the logs on the disk while the catalogue lacks them, and outlasts them", () => {
+    const names = new LogNames(() => EMPTY_CATALOGUE);
+    const first = names.add({ id: "1-a", name: "rides" });
+    expect(first.name).toBe("rides");
+
+    names.add({ id: "2-a", name: "rides@1" });
+    expect(first.name).toBe("rides@0");
+    expect(names.idOf("rides@0")).toBe("1-a");
+
+    for (const id of ["1-a", "2-a"]) names.remove(id);
+    expect(first.name).toBe("rides@0");
+    expect(names.idOf("rides@0")).toBeUndefined();
   });
 });

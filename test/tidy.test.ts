@@ -51,6 +51,20 @@ describe("imports", () => {
     (parts) => expectNone(importCycles(src, parts)),
   );
 
+  it("give the stored name of partition 0 only to the code that writes files and messages", () => {
+    const users = src.filter(({ text }) => /\bstoredName\b[^;]*\/stored-name\.ts"/.test(text));
+    expect(users.map(({ path }) => path).sort()).toEqual([
+      "src/client/connection/calls.ts",
+      "src/client/connection/log-binding.ts",
+      "src/client/queues/dead-letters.ts",
+      "src/common/redrive-names.ts",
+      "src/node/named-logs/initial-identity.ts",
+      "src/service/group-sources.ts",
+      "src/service/logs.ts",
+      "src/service/metrics-text.ts",
+    ]);
+  });
+
   it("are caught when the core imports storage", () => {
     const planted = file("src/raft/raft.ts", "", 'import { Wal } from "../storage/wal.ts";');
     expectOne(layerFaults([planted]), "src/raft/raft.ts:2 raft may not import storage");

@@ -1,6 +1,6 @@
 import { LogError } from "../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../common/log-id.ts";
-import { storedName } from "../common/stored-name.ts";
+import { isSamePartition } from "../common/partition-name.ts";
 
 /**
  * Refuses options that name another log, or that are themselves a log. The hint names the right
@@ -18,7 +18,7 @@ export function refuseOtherLog(options: object | undefined, own: string = DEFAUL
   }
 
   const log = isHandle(given?.log) ? given.log.name : given?.log;
-  if (typeof log !== "string" || storedName(log) === storedName(own)) return;
+  if (typeof log !== "string" || isSamePartition(log, own)) return;
   throw new LogError("INVALID_ARGUMENT", 'there is no option "log"', {
     hint: `client.log(${JSON.stringify(log)}) is the handle for that log`,
   });

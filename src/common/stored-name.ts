@@ -1,5 +1,5 @@
 // On disk and on the wire, partition 0 has the bare name of its topic, however many partitions
-// there are. Only the code that reads or writes these formats may import this file.
+// there are. Only the code that reads or writes these formats needs this file.
 import type { Brand } from "./brand.ts";
 import { isLogName } from "./log-id.ts";
 import {

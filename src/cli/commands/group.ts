@@ -298,14 +298,14 @@ export const seek = defineCommand({
 
       const moves = steps.map(({ before, log: read, nextOffset }) => {
         const isNamed = kafka || steps.length > 1;
-        const shown = steps.length > 1 ? exactName(read) : source;
+        const shown = steps.length > 1 ? read : source;
         say(
           `${name} ${dryRun ? "would continue" : "continues"} at offset ${nextOffset}` +
             `${isNamed ? ` of ${shown}` : ""}${effectText(before, nextOffset, dryRun)}`,
         );
         const { previousOffset } = before;
         const effect = effectOf(before, nextOffset);
-        const of = isNamed ? exactName(read) : source;
+        const of = isNamed ? read : source;
         return { group, source: of, previousOffset, nextOffset, ...effect, dryRun };
       });
       if (writeOut === "json" || writeOut === "ndjson") await printRows(writeOut, moves, []);

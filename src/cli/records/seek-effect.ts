@@ -1,8 +1,8 @@
 // This file says what `balsa group seek` changes.
-import { partitionHandle } from "../../client/topics/partition-handle.ts";
 import type { Move } from "../../client/admin/group-changes.ts";
 import type { Client } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
+import { isSamePartition } from "../../common/partition-name.ts";
 import { positionsOf } from "../connection/listed-groups.ts";
 import { pluralize } from "../output/numbers.ts";
 
@@ -38,13 +38,14 @@ export async function askBeforeSeek(
   const ofKafka = isOfKafka ? await positionsOf(client, group).catch(unlessDenied) : undefined;
 
   const steps = moves.map(async ({ nextOffset, source, ...move }) => {
-    const log = source.binding.name;
-    const read = partitionHandle(client, log);
+    const log = source.binding.key;
+    const read = client.log(log);
     const { highWatermark, logStartOffset } = await read.offsets();
     const settings = await read.admin.settings().catch(unlessDenied);
 
     const previousOffset = isOfKafka
-      ? ofKafka && (ofKafka.find((one) => one.source === log)?.nextOffset ?? null)
+      ? ofKafka &&
+        (ofKafka.find((one) => isSamePartition(one.source ?? "", log))?.nextOffset ?? null)
       : move.previousOffset;
     const isCompacted = settings?.cleanupPolicy !== "delete";
     return {

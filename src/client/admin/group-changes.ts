@@ -83,7 +83,7 @@ export async function planSeek(
   const [first, second] = targets;
   if (first && second && typeof from === "object" && !("timestamp" in from)) {
     const last = Math.max(...targets.map(({ source }) => source.binding.partition));
-    const error = needsPartition(topicOf(first.source.binding.name), last + 1);
+    const error = needsPartition(first.source.binding.topic, last + 1);
     const isSource = options.kafka !== true && first.source !== first.home;
     throw isSource ? copyError(error, { hint: `as the source, ${error.hint}` }) : error;
   }
@@ -129,7 +129,7 @@ async function groupTargets(
   group: string,
   options: SeekGroupOptions,
 ): Promise<readonly Target[]> {
-  const about = (error: LogError) => errorAbout(context.binding.nameInHints, error);
+  const about = (error: LogError) => errorAbout(context.binding.name, error);
   const own = await Topic.of(context).current(options);
   const stored = await positionsOf(own, group, options);
   const [first] = stored;
@@ -147,8 +147,8 @@ async function groupTargets(
   const isWhole = stored.some((one) => one.readsWholeTopic && one.group.name === group);
   const known = storedSource && (isWhole || stored.length > 1 ? topicOf : exactName)(storedSource);
   const source = sourceContext(context, options.source ?? known ?? undefined);
-  const read = storedSource === undefined ? context.binding.name : (storedSource ?? "");
-  if (first && topicOf(read) !== topicOf(source.binding.name)) throw about(otherSource(group));
+  const read = storedSource === undefined ? context.binding.topic : topicOf(storedSource ?? "");
+  if (first && read !== source.binding.topic) throw about(otherSource(group));
 
   const isOwn = source === context;
   const partitions = isOwn ? own : await Topic.of(source).current(options);
@@ -223,8 +223,8 @@ export async function forgetName(
 
 /** @throws LogError INVALID_ARGUMENT if a call on a named log would delete positions in others */
 async function checkOnlyTopic(log: ClientContext, group: string, call: CallOptions): Promise<void> {
-  const { meansTopic, name } = log.binding;
-  if (topicOf(name) === DEFAULT_LOG_NAME) return;
+  const { key, meansTopic, topic } = log.binding;
+  if (topic === DEFAULT_LOG_NAME) return;
 
   const partitions = await Topic.of(log).current(call);
   const ids = await Promise.all(partitions.map((partition) => logIdOf(partition, call)));
@@ -234,7 +234,7 @@ async function checkOnlyTopic(log: ClientContext, group: string, call: CallOptio
 
   throw invalid(
     `the Kafka group ${JSON.stringify(group)} reads other ` +
-      (meansTopic ? `topics than ${topicOf(name)}` : `logs than ${exactName(name)}`),
+      (meansTopic ? `topics than ${topic}` : `logs than ${key}`),
     "with --log default, or with client.admin, its positions in all topics are deleted",
   );
 }

@@ -84,7 +84,7 @@ export async function atMember<Answer>(
       const { binding } = context;
       const error =
         address === undefined
-          ? errorAbout(binding.nameInHints, LogError.from(thrown))
+          ? errorAbout(binding.name, LogError.from(thrown))
           : binding.failed(address, thrown);
 
       const isOver = signal.aborted && retries.last === undefined;

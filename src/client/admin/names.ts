@@ -1,5 +1,5 @@
-import { exactName } from "../../common/partition-name.ts";
-import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
+import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
 import type { NamesResponse } from "../../wire/messages/log-messages.ts";
 import type { CallOptions, ClientContext } from "../connection/calls.ts";
 import { askEachPartition, knownPartitions } from "../topics/each-partition.ts";
@@ -54,11 +54,11 @@ export async function listNames(context: ClientContext, options: CallOptions): P
 
   const { binding, forLog } = context;
   const countOf = async (topic: string): Promise<number> =>
-    topic === binding.name
+    topic === binding.topic
       ? answers.length
       : (await knownPartitions(forLog(topic), options)).length;
   // Under the name of one partition, the other positions of a group may be in other partitions.
-  const seesAll = topicOf(binding.givenName) === binding.givenName;
+  const seesAll = !namesOnePartition(binding.givenName);
   const positions = seesAll
     ? await withUnstartedPositions(context, stored, countOf, options)
     : stored;
@@ -82,7 +82,7 @@ function groupOf(all: NonEmptyArray<Position>, isInTopic: boolean): ConsumerGrou
   const partitions = all.map(({ group, log, partition }) => ({
     ...group,
     ...(group.source && all.length > 1 && { source: exactName(group.source) }),
-    log: isInTopic ? exactName(log) : log,
+    log,
     partition,
   }));
   return { ...joined, partitions };

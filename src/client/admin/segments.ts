@@ -44,8 +44,8 @@ export async function triggerSnapshot(
   const waitMs = Math.min(Math.floor(timeoutMs / 2), MAX_CLEANUP_WAIT_MS);
   const answer = await callCluster(context, "change", "TriggerSnapshot", { waitMs }, options);
   const snapshot = answer as TriggeredSnapshot;
-  if (context.binding.name === DEFAULT_LOG_NAME) return snapshot;
-  const explanation = withLogFlag(snapshot.cleanup.explanation, context.binding.nameInHints);
+  if (context.binding.topic === DEFAULT_LOG_NAME) return snapshot;
+  const explanation = withLogFlag(snapshot.cleanup.explanation, context.binding.name);
   return { ...snapshot, cleanup: { ...snapshot.cleanup, explanation } };
 }
 

@@ -1,8 +1,7 @@
 import { LogError } from "../../common/errors.ts";
 import { noOwnSettings } from "../../common/log-errors.ts";
-import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { nearest } from "../../common/text/nearest.ts";
-import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import { partitionName } from "../../common/partition-name.ts";
 import { type Setting, SETTINGS, type LogSettings } from "../../common/log-settings.ts";
 import type { ChangeSettingsRequest, WireLogSettings } from "../../wire/messages/admin-messages.ts";
 import { MILLION, UNLIMITED_RECORDS, UNLIMITED_SETTINGS } from "../../wire/settings-fields.ts";
@@ -107,14 +106,11 @@ export async function changeSettings(
   options?: ChangeSettingsOptions,
 ): Promise<LogSettings> {
   checkIsGiven("the change", changes, "give the new settings, such as { keyIndex: true }");
-  const { meansTopic, name } = context.binding;
+  const { givenName, topic } = context.binding;
 
-  // All partitions of a topic share their settings, so a change to one partition is refused. Only
-  // the client can check this for partition 0, because it sends the name `orders@0` as `orders`,
-  // which the node takes for the whole topic.
-  if (!meansTopic && name !== DEFAULT_LOG_NAME && !namesOnePartition(name)) {
-    throw noOwnSettings(exactName(name));
-  }
+  // All partitions share their settings. The node cannot tell a call to partition 0 from one to its
+  // topic, so the client refuses it.
+  if (givenName === partitionName(topic, 0)) throw noOwnSettings(givenName);
 
   const request = { ...toWireChanges(changes), refuseDeletion: options?.confirmDeletion !== true };
   const { settings } = await callCluster(context, "change", "ChangeSettings", request, options);

@@ -1,5 +1,5 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName, partitionName } from "../../common/partition-name.ts";
+import { partitionName } from "../../common/partition-name.ts";
 import { type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { byGroup, type Position } from "./joined-groups.ts";
@@ -38,7 +38,7 @@ export async function withUnstartedPositions(
       all.every((one) => one.partition !== partition),
     );
     const added = missing.map(async (partition) => {
-      const read = exactName(partitionName(topic, partition));
+      const read = partitionName(topic, partition);
       const range = await ranges.getOrInsertComputed(read, rangeOf);
       const { highWatermark = 0, logStartOffset = 0 } = range ?? {};
       const group = {

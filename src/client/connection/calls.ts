@@ -4,6 +4,7 @@ import { DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { liftDefaultLimit } from "../../common/many-listeners.ts";
 import type { Clock, Random, Scheduler } from "../../common/platform.ts";
 import { abortError, Scope } from "../../common/scope.ts";
+import { storedName } from "../../common/stored-name.ts";
 import type { CallNetwork, RequestOf, ResponseOf, UnaryName } from "../../wire/call-network.ts";
 import type { OffsetsRequest } from "../../wire/messages/log-messages.ts";
 import type { AppendSpan } from "../../wire/tracing.ts";
@@ -79,7 +80,7 @@ export function openScope(
   // Plain JavaScript may pass null.
   options ??= {};
   checkCallOptions(options);
-  refuseOtherLog(options, context.binding.name);
+  refuseOtherLog(options, context.binding.key);
   const scope = new Scope().follow(context.closing).follow(shared(options.signal));
   const { binding, policy, scheduler } = context;
   const sinceCongested = binding.congestion();
@@ -187,7 +188,7 @@ export async function callCluster<Name extends UnaryName>(
       }
     }
   } catch (thrown) {
-    throw withOutcome(errorAbout(binding.nameInHints, LogError.from(thrown)), maybeDone);
+    throw withOutcome(errorAbout(binding.name, LogError.from(thrown)), maybeDone);
   }
 }
 
@@ -217,7 +218,10 @@ export async function unlessAlreadyApplied<T>(
 export async function logIdOf(context: ClientContext, options?: CallOptions): Promise<string> {
   const { binding, forLog } = context;
   if (!binding.isResolved) {
-    const request = { name: binding.name, consistency: "CONSISTENCY_LINEARIZABLE" } as const;
+    const request = {
+      name: storedName(binding.key),
+      consistency: "CONSISTENCY_LINEARIZABLE",
+    } as const;
     const cluster = forLog(DEFAULT_LOG_NAME);
     binding.resolved(await callCluster(cluster, "read", "ResolveLog", request, options));
   }

@@ -17,7 +17,7 @@ export async function askIfLeader(
   signal: AbortSignal,
 ): Promise<LeaderInfo | undefined> {
   const { binding, retryBudget } = context;
-  const request = { log: binding.name, isLasting: false, maxWaitMs: MAX_BUDGET_WAIT_MS };
+  const request = { log: binding.key, isLasting: false, maxWaitMs: MAX_BUDGET_WAIT_MS };
   await retryBudget.turn(request, signal);
   const leader = signal.aborted ? undefined : await ask(context, address, signal);
   if (leader !== undefined) retryBudget.succeeded();

@@ -4,10 +4,13 @@ import { deletedLog } from "../../common/log-errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId } from "../../common/log-id.ts";
 import {
-  exactName,
+  isSamePartition,
   namesOnePartition,
   needsPartition,
+  type PartitionName,
+  partitionName,
   partitionOf,
+  type TopicName,
 } from "../../common/partition-name.ts";
 import type { Cancel, Scheduler, SinceCongested } from "../../common/platform.ts";
 import { Scope } from "../../common/scope.ts";
@@ -28,8 +31,9 @@ type Resolution = Pick<ResolveLogResponse, "id"> & Partial<ResolveLogResponse>;
  * changes, because offsets, sequences and positions mean nothing in a later log of the same name.
  */
 export class LogBinding {
-  /** The name under which the cluster stores the log: `orders` for `orders@0`. */
-  readonly name: string;
+  readonly topic: TopicName;
+  /** The partition's name with its number. Unlike {@link name}, it never changes. */
+  readonly key: PartitionName;
   /** The name as the caller has given it. */
   readonly givenName: string;
   /** The number of the partition to which the calls go. */
@@ -52,15 +56,16 @@ export class LogBinding {
   readonly #onMorePartitions = new Set<() => void>();
 
   constructor(cluster: ClusterBinding, scheduler: Scheduler, given: string, expected?: LogId) {
-    const name = storedName(given);
-    this.name = name;
+    const { partition, topic } = partitionOf(given);
+    this.topic = topic;
+    this.key = partitionName(topic, partition);
     this.givenName = given;
-    this.partition = partitionOf(name).partition;
-    this.meansTopic = name !== DEFAULT_LOG_NAME && !namesOnePartition(given);
+    this.partition = partition;
+    this.meansTopic = topic !== DEFAULT_LOG_NAME && !namesOnePartition(given);
     this.#cluster = cluster;
     this.#scheduler = scheduler;
     this.#expected = expected;
-    if (name === DEFAULT_LOG_NAME) this.#id = DEFAULT_LOG.id;
+    if (isSamePartition(given, DEFAULT_LOG_NAME)) this.#id = DEFAULT_LOG.id;
   }
 
   get clusterId(): string | undefined {
@@ -72,9 +77,9 @@ export class LogBinding {
     return this.#id;
   }
 
-  /** The name for the commands that a hint advises: `orders@0` if `orders` has more partitions. */
-  get nameInHints(): string {
-    return this.#partitions > 1 ? exactName(this.name) : this.name;
+  /** The name of the partition to which the calls go, as far as the nodes have reported. */
+  get name(): PartitionName {
+    return partitionName(this.topic, this.partition, this.#partitions);
   }
 
   /** How many partitions the name means, as far as the nodes have reported. */
@@ -116,14 +121,14 @@ export class LogBinding {
   /** Records the id that a node returned for the name. Later ids do not replace the first. */
   resolved(answer: Resolution): void {
     const { id, partitions = 1, partitionIds = [] } = answer;
-    if ((this.#expected ?? id) !== id) throw deletedLog(this.name);
+    if ((this.#expected ?? id) !== id) throw deletedLog(this.topic);
     if (id !== (this.#id ?? id)) return;
     if (!this.isResolved && this.#topicId !== undefined) {
       const isOfTopic = partitionIds[0] === this.#topicId && partitionIds[this.partition] === id;
-      if (!isOfTopic) throw deletedLog(partitionOf(this.name).topic);
+      if (!isOfTopic) throw deletedLog(this.topic);
     }
     if (id === DEFAULT_LOG.id && !this.isResolved) {
-      throw new LogError("UNAVAILABLE", `the node gave no id for "${this.name}"`);
+      throw new LogError("UNAVAILABLE", `the node gave no id for "${this.givenName}"`);
     }
 
     this.#id = id;
@@ -161,7 +166,7 @@ export class LogBinding {
    */
   requireOnePartition(partitions = 1): void {
     this.heardOfPartitions(partitions);
-    if (this.meansTopic && this.#partitions > 1) throw needsPartition(this.name, this.#partitions);
+    if (this.meansTopic && this.#partitions > 1) throw needsPartition(this.topic, this.#partitions);
   }
 
   /**
@@ -184,10 +189,10 @@ export class LogBinding {
   failed(address: string, thrown: unknown): LogError {
     const error = LogError.from(thrown);
     if (error.code !== "LOG_NOT_FOUND") {
-      return errorAbout(this.nameInHints, this.#cluster.failed(address, error));
+      return errorAbout(this.name, this.#cluster.failed(address, error));
     }
-    if (reasonOf(error) !== "deletedLogId") return errorAbout(this.nameInHints, error);
-    return copyError(error, { message: deletedLog(this.name).message });
+    if (reasonOf(error) !== "deletedLogId") return errorAbout(this.name, error);
+    return copyError(error, { message: deletedLog(this.topic).message });
   }
 
   async #resolve(address: string, signal: AbortSignal, isLocal: boolean): Promise<void> {
@@ -197,7 +202,7 @@ export class LogBinding {
       using scope = new Scope()
         .follow(signal)
         .limit(this.#scheduler, timeoutMs, this.congestion(address));
-      const request = { name: this.name, consistency };
+      const request = { name: storedName(this.key), consistency };
       this.resolved(await channel.unary("ResolveLog", request, scope.signal));
     };
 

@@ -298,7 +298,7 @@ export class Retries {
       maxPauseMs - pauseMs,
       Math.max(0, this.#timeLeftMs),
     );
-    await retryBudget.turn({ log: binding.name, isLasting, maxWaitMs }, signal);
+    await retryBudget.turn({ log: binding.key, isLasting, maxWaitMs }, signal);
   }
 
   /**

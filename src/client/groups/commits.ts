@@ -250,7 +250,7 @@ export class Commits<V> {
         this.#abandonedCalls++;
         void ended.then(() => this.#abandonedCalls--);
         const error = abandonedCallError(LogError.from(signal.reason), this.membership.lastFailure);
-        reject(errorAbout(this.#context.binding.nameInHints, error));
+        reject(errorAbout(this.#context.binding.name, error));
       };
       if (signal.aborted) abandon();
       else signal.addEventListener("abort", abandon);
@@ -284,7 +284,7 @@ export class Commits<V> {
       const error = LogError.from(thrown);
       const hint = error.hint ?? "the group may have moved: `balsa group list` shows where it is";
       const reported = maybeMoved ? copyError(error, { outcome: "unknown", hint }) : error;
-      throw errorAbout(this.#context.binding.nameInHints, reported);
+      throw errorAbout(this.#context.binding.name, reported);
     }
   }
 
@@ -326,7 +326,7 @@ export class Commits<V> {
       const error = LogError.from(thrown);
       if (signal.aborted || !isFinal(error)) period.givenUp ??= next;
       const outcome = maybeWritten ? "unknown" : error.outcome;
-      throw errorAbout(this.#context.binding.nameInHints, copyError(error, { outcome }));
+      throw errorAbout(this.#context.binding.name, copyError(error, { outcome }));
     }
   }
 

@@ -31,7 +31,7 @@ export class GroupPartitions {
     this.#readsOwnLog = source.binding.givenName === own.binding.givenName;
     this.topic = Topic.of(this.#readsOwnLog ? own : source);
     this.name = name;
-    this.hasSource = source.binding.name !== own.binding.name;
+    this.hasSource = source.binding.key !== own.binding.key;
     this.#own = own;
   }
 
@@ -50,7 +50,7 @@ export class GroupPartitions {
   warn(partition: number, text: string): void {
     const { binding, mistakes } = this.topic.known[partition] ?? this.sourceAt(0);
     const group = `the group ${JSON.stringify(this.name)}`;
-    mistakes?.notify(messageAbout(binding.nameInHints, `${group} ${text}`));
+    mistakes?.notify(messageAbout(binding.name, `${group} ${text}`));
   }
 
   sourceAt(index: number): ClientContext {
@@ -82,17 +82,16 @@ export async function sourceIdOf(
   { home, source }: GroupPartition,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  return source.binding.name === home.binding.name ? undefined : logIdOf(source, { signal });
+  return source.binding.key === home.binding.key ? undefined : logIdOf(source, { signal });
 }
 
 /** Returns the command that a hint advises to move the group in this one partition. */
 export function seekCommand({ home, name, source }: GroupPartition, to: number | "start"): string {
   // The bare name of a group would mean all partitions of its source.
-  const isFirstOfSource =
-    source.binding.name !== home.binding.name && source.binding.partitions > 1;
+  const isFirstOfSource = source.binding.key !== home.binding.key && source.binding.partitions > 1;
   const position = nameInCommand(isFirstOfSource ? `${name}@0` : name);
   // The default log is named too, or the tail would add the name of the group's source.
-  return `\`balsa group seek ${position} --to ${to}${logSuffix(home.binding.nameInHints)}\``;
+  return `\`balsa group seek ${position} --to ${to}${logSuffix(home.binding.name)}\``;
 }
 
 async function positionIn(

@@ -8,5 +8,5 @@ import type { ClientContext } from "../connection/calls.ts";
 export function sourceContext(context: ClientContext, name: string | undefined): ClientContext {
   if (name === undefined) return context;
   const source = context.forLog(name);
-  return source.binding.name === context.binding.name ? context : source;
+  return source.binding.key === context.binding.key ? context : source;
 }

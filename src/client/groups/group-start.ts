@@ -65,7 +65,7 @@ export class GroupStart {
 
     searchInKnown();
     if (!first.binding.meansTopic) return;
-    const firstSearch = first.pendingStarts.get(first.binding.name) as Promise<void>;
+    const firstSearch = first.pendingStarts.get(first.binding.key) as Promise<void>;
     holdUntilPartitionsKnown(first, firstSearch.then(searchInKnown));
   }
 

@@ -21,7 +21,7 @@ export async function continueAt<V>(
   period: ActivePeriod,
 ): Promise<boolean> {
   const { home, source } = commits.membership.partition;
-  const { nameInHints, partition } = source.binding;
+  const { name, partition } = source.binding;
   using scope = openScope(home, {}).follow(run.signal).follow(period.scope.signal);
   const { signal } = scope;
 
@@ -42,7 +42,7 @@ export async function continueAt<V>(
   } catch (thrown) {
     const error = LogError.from(thrown);
     if (run.signal.aborted || (period.isOver && error.code === "PRODUCER_FENCED")) return false;
-    throw errorAbout(nameInHints, error);
+    throw errorAbout(name, error);
   }
 }
 

@@ -144,7 +144,7 @@ export class PartitionReader<V> implements Holder {
     const hint =
       `${skip} skips this record; in the program, ` +
       "onUndecodable skips all such records, and keyPrefix those with other keys";
-    const name = partition.source.binding.nameInHints;
+    const name = partition.source.binding.name;
     throw errorAbout(name, copyError(error, { cause: error.cause, hint }));
   }
 }

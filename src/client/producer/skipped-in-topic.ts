@@ -1,5 +1,4 @@
 import { MAX_BATCH_RECORDS } from "../../common/limits.ts";
-import { exactName } from "../../common/partition-name.ts";
 import { checksumOf, OTHER_RECORDS } from "../../wire/input/same-input.ts";
 import { callCluster } from "../connection/calls.ts";
 import { RecordReader } from "../reading/read-records.ts";
@@ -103,7 +102,7 @@ export class SkippedInTopic implements Skipped {
     const { record, sequence, share } = this.#last;
     const { lastBatchOffset = 0, lastBatchSequence = 0, nextSequence, producerId } = share.opened;
     const { binding, forLog } = share.context;
-    const reader = new RecordReader(forLog(exactName(binding.name), binding.id));
+    const reader = new RecordReader(forLog(binding.key, binding.id));
     const options = { backward: true, signal: this.#signal };
     const checksum = checksumOf(record);
 

@@ -88,7 +88,7 @@ export class TopicSequences {
       ends[position] = Math.max(ends[position] ?? 0, (sequence as number) + recordCount);
     }
     const before = this.#progress ?? this.#progressAtOpening;
-    const progress = progressOver(binding.name, this.#name, before, ends);
+    const progress = progressOver(binding.topic, this.#name, before, ends);
     await this.#storeDespiteOutages(progress);
 
     this.#progress = progress;

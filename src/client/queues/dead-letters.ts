@@ -1,4 +1,5 @@
 import { copyError, LogError } from "../../common/errors.ts";
+import { storedName } from "../../common/stored-name.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
 import { type ClientContext, logIdOf } from "../connection/calls.ts";
 import type { HeldJob } from "./job.ts";
@@ -109,7 +110,7 @@ function letterOf({ id, lastError, record }: HeldJob, origin: Origin): AppendInp
   const { log, partition, queue } = origin;
   const headers = [
     ...record.headers.map(({ name, value }) => [name, value]),
-    ["balsa-log", log],
+    ["balsa-log", storedName(log)],
     ["balsa-queue", queue],
     ["balsa-offset", String(id.offset)],
     ...(partition === undefined ? [] : [["balsa-partition", String(partition)]]),

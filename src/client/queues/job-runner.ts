@@ -58,7 +58,7 @@ export class JobRunner<V> {
       if (deadLetters === undefined) {
         throw new LogError("INVALID_ARGUMENT", "the worker has no log for dead letters");
       }
-      const origin = { log: source.name, queue, partition: this.#shownPartition };
+      const origin = { log: source.key, queue, partition: this.#shownPartition };
       return { id, results: NO_RESULTS, ...(await deadLetters.append(job, origin)) };
     } catch (thrown) {
       const verdict = verdictOf(thrown);
@@ -98,7 +98,7 @@ export class JobRunner<V> {
   notify(text: string): void {
     const { binding, mistakes } = this.#context;
     const { onNotice, queue } = this.#settings;
-    const message = messageAbout(binding.nameInHints, `the worker of the queue ${queue} ${text}`);
+    const message = messageAbout(binding.name, `the worker of the queue ${queue} ${text}`);
     if (onNotice === undefined) mistakes?.notify(message);
     else this.#callBack("onNotice", () => onNotice(message));
   }
@@ -142,6 +142,6 @@ export class JobRunner<V> {
 
   #warn(mistake: string, text: string): void {
     const { binding, mistakes } = this.#context;
-    mistakes?.report(messageAbout(binding.nameInHints, "work()"), mistake, () => text);
+    mistakes?.report(messageAbout(binding.name, "work()"), mistake, () => text);
   }
 }

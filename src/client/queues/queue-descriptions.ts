@@ -83,7 +83,7 @@ export class QueueDescriptions {
     const parts = await this.#partsOf(name, options);
     const [part, other] = parts.filter((one) => one.partition === partition);
     const { binding } = this.#context;
-    if (other !== undefined) throw needsPartition(binding.name, binding.partitions);
+    if (other !== undefined) throw needsPartition(binding.topic, binding.partitions);
     if (part !== undefined) return part;
 
     throw invalid(
@@ -106,7 +106,7 @@ export class QueueDescriptions {
     const [found] = answer.queues;
     if (found === undefined) {
       const error = answer.unconfirmed ? unconfirmedQueue(name) : unknownQueue(name);
-      throw errorAbout(home.binding.nameInHints, error);
+      throw errorAbout(home.binding.name, error);
     }
 
     const info = { ...queueInfoOf(found, answer), name: queue.info?.name };
@@ -123,7 +123,7 @@ export class QueueDescriptions {
     if (found !== undefined) {
       return this.#parts.isWhole(found) ? queueDetailsOf(found, answer) : undefined;
     }
-    if (answer.unconfirmed === true) throw errorAbout(binding.nameInHints, unconfirmedQueue(name));
+    if (answer.unconfirmed === true) throw errorAbout(binding.name, unconfirmedQueue(name));
     return undefined;
   }
 
@@ -140,12 +140,9 @@ export class QueueDescriptions {
     const isUnconfirmed = all.some(({ info }) => info.unconfirmed);
     const { binding } = this.#context;
     if (isUnconfirmed && binding.partitions > 1) {
-      throw errorAbout(binding.name, unconfirmedQueue(name));
+      throw errorAbout(binding.topic, unconfirmedQueue(name));
     }
-    throw errorAbout(
-      binding.meansTopic ? binding.name : binding.nameInHints,
-      unknownQueue(name, guess),
-    );
+    throw errorAbout(binding.meansTopic ? binding.topic : binding.name, unknownQueue(name, guess));
   }
 }
 

@@ -150,7 +150,7 @@ export class QueueParts {
   async #storedIn(home: ClientContext, options: CallOptions): Promise<readonly QueuePart[]> {
     const answer = await this.#ask(home, {}, options);
     if (answer.queues.length === 0 && answer.unconfirmed === true) {
-      throw errorAbout(home.binding.nameInHints, notKnown("whether the log has queues"));
+      throw errorAbout(home.binding.name, notKnown("whether the log has queues"));
     }
     return answer.queues.map((queue) => partOf(home, queue, answer));
   }
@@ -159,7 +159,7 @@ export class QueueParts {
   async #unread(parts: readonly QueuePart[], options: CallOptions): Promise<UnreadPartition[]> {
     const { binding, forLog } = this.#context;
     const { info, sourcePartitions = 0 } = parts.find((part) => part.sourcePartitions) ?? {};
-    const { source = binding.name } = info ?? {};
+    const { source = binding.topic } = info ?? {};
     if (!source || namesOnePartition(binding.givenName)) return [];
 
     const lagOf = async (partition: number): Promise<UnreadPartition> => {
@@ -189,7 +189,7 @@ function partOf(home: ClientContext, queue: WireQueue, answer: QueuesResponse): 
 }
 
 function rowOf({ home, info, partition }: QueuePart): QueuePartition {
-  return { ...info, partition, log: home.binding.nameInHints };
+  return { ...info, partition, log: home.binding.name };
 }
 
 export function notKnown(what: string): LogError {

@@ -9,7 +9,13 @@ import { errorAbout, logSuffix, nameInCommand } from "../../common/log-hints.ts"
 import { idIfNamed } from "../../common/log-id.ts";
 import { formerLettersName, hashOfParts, redriveName } from "../../common/redrive-names.ts";
 import { RUN_AT_HEADER } from "../../common/run-at.ts";
-import { exactName, partitionOf, partitionsOf, withSiblings } from "../../common/partition-name.ts";
+import {
+  exactName,
+  isSamePartition,
+  partitionOf,
+  partitionsOf,
+  withSiblings,
+} from "../../common/partition-name.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
 import type { QueueInfo } from "../../wire/answers/queue-info.ts";
 import type { NamesResponse, WireName } from "../../wire/messages/log-messages.ts";
@@ -125,7 +131,7 @@ export async function redriveAll(
     const { name = "", source } = info;
     if (source === null || source === "") {
       const error = source === null ? deletedSource(name, "queue") : hiddenSource();
-      failure ??= errorAbout(home.binding.nameInHints, error);
+      failure ??= errorAbout(home.binding.name, error);
     } else parts.push({ home, info, source: source ? home.forLog(exactName(source)) : home });
   }
 
@@ -284,13 +290,13 @@ class Redrive {
     const mayBeSent = (letter: LogRecord) => log.ofOthers.some((by) => hasPassed(by, letter));
     if (log.isOwn && !letters.some(mayBeSent)) return;
 
-    const { topic } = partitionOf(log.context.binding.name);
+    const { topic } = log.context.binding;
     const error = invalid(
       `${topic} has dead letters that may have been sent back from another log`,
       `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters=${topic} --from start\` ` +
         "sends them all; give --from an offset or @time to skip the earlier ones",
     );
-    throw errorAbout(this.#context.binding.nameInHints, error);
+    throw errorAbout(this.#context.binding.name, error);
   }
 
   async #sendNew(log: DeadLetterLog, askNames: AskNames): Promise<number> {
@@ -375,7 +381,7 @@ class Redrive {
   ): boolean {
     if (headers.get("balsa-queue") !== this.#name) return false;
     const log = String(headers.get("balsa-log"));
-    if (log !== this.#source.binding.name && offset >= formerEnd(log)) return false;
+    if (!isSamePartition(log, this.#source.binding.key) && offset >= formerEnd(log)) return false;
 
     // A job is identified by its offset, key and value. The offset alone is not enough, because
     // offsets are reused after a log is restored from a backup, or deleted and created again.
@@ -392,7 +398,7 @@ class Redrive {
       `\`balsa queue redrive ${nameInCommand(this.#name)} --dead-letters NAME --from start\` ` +
       "(deadLetters and from in a program) sends all letters of the new log";
     const error = new LogError("INVALID_ARGUMENT", message, { hint });
-    return errorAbout(this.#context.binding.nameInHints, error);
+    return errorAbout(this.#context.binding.name, error);
   }
 
   #rewoundError(log: DeadLetterLog, all: readonly DeadLetterLog[]): LogError {
@@ -404,14 +410,14 @@ class Redrive {
       "so new letters have their offsets";
     const since = new Date(earlier?.usedTimestamp ?? 0).toISOString();
     const queue = nameInCommand(this.#name);
-    const producer = `${earlier?.name}${logSuffix(this.#source.binding.nameInHints)}`;
+    const producer = `${earlier?.name}${logSuffix(this.#source.binding.name)}`;
     const hint =
       `\`balsa producer delete ${producer}\` forgets which were sent; then ` +
       (isAlone
         ? `\`balsa queue redrive ${queue} --from @${since}\` sends those since the last time`
         : `\`balsa queue redrive ${queue}\` sends the letters of that log, some a second time`);
     return errorAbout(
-      this.#context.binding.nameInHints,
+      this.#context.binding.name,
       new LogError("OFFSET_BEYOND_END", message, { hint }),
     );
   }

@@ -1,5 +1,4 @@
 import { invalid, LogError } from "../../common/errors.ts";
-import { partitionOf } from "../../common/partition-name.ts";
 import { Scope } from "../../common/scope.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import { BusyKeys } from "./busy-keys.ts";
@@ -166,7 +165,7 @@ function ownLogAndSource(own: ClientContext, name?: string): [ClientContext, Cli
   if (name === undefined) return [own, own];
   const source = own.forLog(name);
   const { binding } = source;
-  if (binding.name === own.binding.name) {
+  if (binding.key === own.binding.key) {
     const narrower = own.binding.meansTopic && !binding.meansTopic ? source : own;
     return [narrower, narrower];
   }
@@ -180,6 +179,6 @@ function ownLogAndSource(own: ClientContext, name?: string): [ClientContext, Cli
 
 /** Whether two names mean a common partition. */
 function overlap({ binding: one }: ClientContext, { binding: other }: ClientContext): boolean {
-  if (!one.meansTopic && !other.meansTopic) return one.name === other.name;
-  return partitionOf(one.name).topic === partitionOf(other.name).topic;
+  if (!one.meansTopic && !other.meansTopic) return one.key === other.key;
+  return one.topic === other.topic;
 }

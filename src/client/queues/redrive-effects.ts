@@ -31,7 +31,7 @@ export async function effectsOnKeys(source: ClientContext, call: CallOptions): P
   const { cleanupPolicy, keyIndex } = await confirmedSettings(source, call);
   if (cleanupPolicy === "delete" && !keyIndex) return [];
 
-  const { topic } = partitionOf(source.binding.name);
+  const { topic } = source.binding;
   const kind = cleanupPolicy === "delete" ? "has a key index" : "is compacted";
   return [`the log ${topic} ${kind}, so each letter becomes the newest record of its key`];
 }
@@ -51,7 +51,7 @@ export async function effectsOnReaders(
   const others = new Set<string>();
   for (const { home, info, source } of parts) {
     const [homeId, sourceId] = await Promise.all([logIdOf(home, call), logIdOf(source, call)]);
-    const { partition } = partitionOf(source.binding.name);
+    const { partition } = source.binding;
     for (const reader of readers.filter((one) => one.sourceId === sourceId)) {
       const name = nameOfPosition(reader.name, partition);
       if (reader.kind === "queue" && reader.log.id === homeId && name === info.name) continue;

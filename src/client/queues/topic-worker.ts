@@ -109,7 +109,7 @@ export class TopicWorker<V> {
 
     if (length > 1 && needsOnePartition(options.from ?? "start")) {
       if (await hasQueue(own, name, { signal })) return;
-      throw needsPartition(source.binding.name, length);
+      throw needsPartition(source.binding.topic, length);
     }
     this.#firstPartitions = length;
     for (let partition = 1; partition < length; partition++) this.#unjoined.add(partition);

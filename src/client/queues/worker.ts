@@ -123,7 +123,7 @@ export class Worker<V> {
     if (this.#isDone) return;
 
     const jobs = [...this.#held.values()];
-    const error = errorAbout(this.#context.binding.nameInHints, reason);
+    const error = errorAbout(this.#context.binding.name, reason);
     for (const job of jobs) job.take(error);
     const isUnsure = jobs.some(({ outcome }) => outcome !== undefined);
     throw isUnsure ? copyError(error, { outcome: "unknown" }) : error;
@@ -317,7 +317,7 @@ export class Worker<V> {
       "it ran for longer than jobTimeoutMs, the leader heard nothing from the worker for " +
       "leaseMs, or an operator dropped it";
     const error = errorAbout(
-      this.#context.binding.nameInHints,
+      this.#context.binding.name,
       new LogError("ABORTED", message, { hint }),
     );
     job.take(error);

@@ -2,7 +2,7 @@
 // the call asks at once, and the client's later appends to that log wait for the answer. Otherwise
 // an append could overtake the question, and the reader would begin after its record.
 import type { LogError } from "../../common/errors.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import type { TopicName } from "../../common/partition-name.ts";
 import { Scope } from "../../common/scope.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import type { SearchOptions } from "./positions.ts";
@@ -26,7 +26,7 @@ export function holdUntilPartitionsKnown(
   { binding, pendingStarts }: ClientContext,
   known: Promise<void>,
 ): void {
-  hold(pendingStarts, furtherPartitionsOf(binding.name), known);
+  hold(pendingStarts, furtherPartitionsOf(binding.topic), known);
 }
 
 /** Returns what an append to the context's log must wait for, if a reader is finding its start. */
@@ -35,14 +35,14 @@ export function awaitedStarts({
   pendingStarts,
 }: ClientContext): Promise<void> | undefined {
   if (pendingStarts.size === 0) return undefined;
-  const { name, partition } = binding;
-  const known = partition === 0 ? undefined : pendingStarts.get(furtherPartitionsOf(name));
-  return known?.then(() => pendingStarts.get(name)) ?? pendingStarts.get(name);
+  const { key, partition, topic } = binding;
+  const known = partition === 0 ? undefined : pendingStarts.get(furtherPartitionsOf(topic));
+  return known?.then(() => pendingStarts.get(key)) ?? pendingStarts.get(key);
 }
 
 /** Returns a key for `pendingStarts` that is the name of no log. */
-function furtherPartitionsOf(name: string): string {
-  return `${partitionOf(name).topic}@*`;
+function furtherPartitionsOf(topic: TopicName): string {
+  return `${topic}@*`;
 }
 
 function hold(pendingStarts: Map<string, Promise<void>>, key: string, until: Promise<void>): void {
@@ -59,7 +59,7 @@ export class EarlyStart<T> {
 
   /** @param stops signals that cancel the search */
   constructor(
-    { binding: { name }, pendingStarts }: ClientContext,
+    { binding: { key }, pendingStarts }: ClientContext,
     find: (options: SearchOptions) => Promise<T>,
     ...stops: readonly (AbortSignal | undefined)[]
   ) {
@@ -71,7 +71,7 @@ export class EarlyStart<T> {
       endIsKnown.resolve();
     });
 
-    hold(pendingStarts, name, endIsKnown.promise);
+    hold(pendingStarts, key, endIsKnown.promise);
   }
 
   /** Waits for the result. `signal` cancels the search, whose error then names the cause. */

@@ -63,7 +63,7 @@ export async function startOffset(
     refuseTimeAsOffset(from.offset, highWatermark, context.clock.wallMs());
     if (from.offset > highWatermark) {
       const hint = 'the next records would be skipped; "end" skips only those that exist';
-      throw errorAbout(context.binding.nameInHints, beyondEnd(from.offset, highWatermark, hint));
+      throw errorAbout(context.binding.name, beyondEnd(from.offset, highWatermark, hint));
     }
   }
   return offsetOf(from, ask, keys, options?.onEnd);

@@ -84,7 +84,7 @@ export class RecordReader {
       const page = await this.#readBackward(requests, position, count, reading);
       return page.map((record) => decodeInPlace(record, codec));
     } catch (thrown) {
-      throw errorAbout(context.binding.nameInHints, LogError.from(thrown));
+      throw errorAbout(context.binding.name, LogError.from(thrown));
     }
   }
 

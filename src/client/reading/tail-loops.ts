@@ -138,7 +138,8 @@ export abstract class TailLoops<V> implements Tail<V> {
   }
 
   #named({ reason }: AbortSignal): LogError {
-    return errorAbout(this.#context.binding.name, LogError.from(reason));
+    const { meansTopic, name, topic } = this.#context.binding;
+    return errorAbout(meansTopic ? topic : name, LogError.from(reason));
   }
 
   /**

@@ -200,9 +200,7 @@ export class TailIterator<V> extends TailLoops<V> {
         else yield* this.#decoding(records, codec, signal);
       }
     } catch (thrown) {
-      throw thrown instanceof LogError
-        ? errorAbout(this.#context.binding.nameInHints, thrown)
-        : thrown;
+      throw thrown instanceof LogError ? errorAbout(this.#context.binding.name, thrown) : thrown;
     }
   }
 

@@ -1,7 +1,6 @@
 // This file makes a call in all partitions of a topic.
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { exactName } from "../../common/partition-name.ts";
 import type { NonEmptyArray } from "../../common/topics.ts";
 import {
   callCluster,
@@ -52,7 +51,7 @@ export async function knownPartitions(
 ): Promise<readonly ClientContext[]> {
   const { binding, forLog } = context;
   if (binding.meansTopic) {
-    const request = { name: binding.name, consistency: "CONSISTENCY_LOCAL" } as const;
+    const request = { name: binding.topic, consistency: "CONSISTENCY_LOCAL" } as const;
     const cluster = forLog(DEFAULT_LOG_NAME);
     binding.resolved(
       await callCluster(cluster, "read", "ResolveLog", request, { signal, timeoutMs }),
@@ -120,7 +119,7 @@ export function ofTopic<Result extends object>(
   if (results.length === 1) return results[0];
   const { known } = Topic.of(context);
   const partitions = results.map((result, at) => {
-    return { log: exactName((known[at] as ClientContext).binding.name), ...result };
+    return { log: (known[at] as ClientContext).binding.key, ...result };
   });
   return { ...join(results), partitions };
 }

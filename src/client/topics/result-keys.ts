@@ -13,7 +13,7 @@ const PAGE = "docs/guide/pipeline.md#results-with-other-keys";
  * @throws LogError INVALID_ARGUMENT
  */
 export function checkKeysOfResults(own: LogBinding, home: LogBinding, batch: Uint8Array): void {
-  const { name, partitions } = own;
+  const { partitions, topic } = own;
   if (partitions === 1) return;
 
   for (const { key } of splitBatch(batch)) {
@@ -22,7 +22,7 @@ export function checkKeysOfResults(own: LogBinding, home: LogBinding, batch: Uin
 
     // The page is in the message, because a dead job does not keep the hint.
     throw invalid(
-      `the key of a result belongs in partition ${wanted} of ${name}, but the result would be ` +
+      `the key of a result belongs in partition ${wanted} of ${topic}, but the result would be ` +
         `stored with its position in partition ${home.partition} (${PAGE})`,
       "store the results in a log with one partition, or append them with a named producer",
     );

@@ -49,7 +49,7 @@ export class Topic {
     const { binding, forLog } = this.#first;
     for (let next = this.#partitions.length; next < binding.partitions; next++) {
       const id = binding.partitionIds[next];
-      const context = forLog(partitionName(binding.name, next), id);
+      const context = forLog(partitionName(binding.topic, next), id);
       if (id !== undefined) context.binding.resolved({ id });
       context.binding.foundByTopic(binding);
       this.#partitions = [...this.#partitions, context];
@@ -99,10 +99,10 @@ export class Topic {
     const { binding, forLog } = this.#first;
     if (!binding.meansTopic) return this.known;
 
-    const request = { name: binding.name, consistency };
+    const request = { name: binding.topic, consistency };
     const cluster = forLog(DEFAULT_LOG_NAME);
     const answer = await callCluster(cluster, "read", "ResolveLog", request, { signal, timeoutMs });
-    if (answer.id !== (binding.id ?? answer.id)) throw deletedLog(binding.name);
+    if (answer.id !== (binding.id ?? answer.id)) throw deletedLog(binding.topic);
     binding.resolved(answer);
     return this.known;
   }
@@ -154,16 +154,16 @@ class PartitionPoll {
 
   /** Returns the function that ends the caller's part in the poll. */
   static join(context: ClientContext): () => void {
-    const { name } = context.binding;
+    const { topic } = context.binding;
     const ofClient = polls.getOrInsertComputed(context.closing, () => new Map());
-    const poll = ofClient.getOrInsertComputed(name, () => new PartitionPoll(context));
+    const poll = ofClient.getOrInsertComputed(topic, () => new PartitionPoll(context));
 
     const follower = { context };
     poll.#followers.add(follower);
     return () => {
       poll.#followers.delete(follower);
       if (poll.#followers.size > 0) return;
-      ofClient.delete(name);
+      ofClient.delete(topic);
       poll.#running.end(new LogError("CLOSED", "nothing follows the topic"));
     };
   }
@@ -191,7 +191,7 @@ class PartitionPoll {
   async #ask({ binding, forLog, scheduler }: ClientContext, address: string): Promise<void> {
     using scope = new Scope().follow(this.#running.signal).limit(scheduler, READ_TIMEOUT_MS);
     const channel = await forLog(DEFAULT_LOG_NAME).binding.channel(address, scope.signal);
-    const request = { name: binding.name, consistency: "CONSISTENCY_LOCAL" } as const;
+    const request = { name: binding.topic, consistency: "CONSISTENCY_LOCAL" } as const;
     const answer = await channel.unary("ResolveLog", request, scope.signal);
 
     for (const { context } of this.#followers) {

@@ -100,7 +100,7 @@ describe("Retries", () => {
     };
     const context = {
       clock: { nowMs: () => nowMs },
-      binding: { name: "orders" },
+      binding: { key: "orders@0" },
       retryBudget: { turn: () => undefined },
       scheduler: { after },
       random: { next: () => 0.9999 },

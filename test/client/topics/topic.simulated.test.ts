@@ -23,8 +23,8 @@ const namesOf = (partitions) => partitions.map(({ binding }) => binding.name);
 describe("Topic", () => {
   it("has all partitions under the topic's name, and one under that of a partition", async () => {
     const { run, topicOf } = await started();
-    expect(namesOf(await run(topicOf("rides").resolved()))).toEqual(["rides", "rides@1"]);
-    expect(namesOf(await run(topicOf("rides@0").current()))).toEqual(["rides"]);
+    expect(namesOf(await run(topicOf("rides").resolved()))).toEqual(["rides@0", "rides@1"]);
+    expect(namesOf(await run(topicOf("rides@0").current()))).toEqual(["rides@0"]);
     expect(namesOf(await run(topicOf("rides@1").resolved()))).toEqual(["rides@1"]);
   });
 
@@ -37,7 +37,7 @@ describe("Topic", () => {
     cluster.simulation.kill(cluster.host("n1"));
     await run(client.logs.extend("rides", 3, { confirmMovedKeys: true }));
     await threePolls();
-    expect(namesOf(found)).toEqual(["rides", "rides@1", "rides@2"]);
+    expect(namesOf(found)).toEqual(["rides@0", "rides@1", "rides@2"]);
 
     stop.abort();
     await run(client.logs.extend("rides", 4, { confirmMovedKeys: true }));

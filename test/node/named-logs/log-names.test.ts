@@ -20,12 +20,13 @@ describe("the name of partition 0", () => {
     await cluster.topic("single", [0]);
     const [{ id }] = await cluster.topic("rides", [0]);
     const node = await cluster.leader();
+    await cluster.until("it is open", () => node.named("rides")?.healthy === true);
     const log = node.logById(id);
     expect(labelsIn(metricsText(node.metrics()))).toEqual(["single", "rides"]);
 
     const settings = log.replica().settings.current();
     await cluster.result(node.catalogue.extend(id, settings, { partitions: 2 }));
-    await cluster.until("it is open", () => node.named("rides@1")?.healthy === true);
+    await cluster.until("it has grown", () => node.named("rides@1")?.healthy === true);
 
     const names = ["single", "rides@0", "rides@1"];
     expect(labelsIn(metricsText(node.metrics()))).toEqual(names);

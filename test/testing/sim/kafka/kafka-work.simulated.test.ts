@@ -22,7 +22,7 @@ describe("a simulation with Kafka clients", () => {
     const { record, violations } = await runSimulation(options, planted);
     expect(violations.map(({ message }) => message)).toEqual([]);
     const read = record.namedLogs?.logs.filter((log) => log.record.programs?.kafka?.handled.length);
-    expect(read?.map(({ name }) => name).sort()).toEqual(["_events", "_events@1", "_events@2"]);
+    expect(read?.map(({ name }) => name).sort()).toEqual(["_events@0", "_events@1", "_events@2"]);
 
     // Members of a Balsa group share the topic too, during the faults and after them.
     const worked = read?.filter((log) => log.record.programs?.groupWork?.finished.length);

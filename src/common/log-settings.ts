@@ -26,6 +26,7 @@ export interface LogSettings {
    * record can stay for up to `segmentMs` longer.
    */
   readonly retentionMs: number | null;
+  /** The size that stays in each partition when retention deletes the oldest segments. */
   readonly retentionBytes: number | null;
   /** Whether retention deletes only records that all queues and groups have processed. */
   readonly retentionKeepUnprocessed: boolean;
@@ -140,7 +141,9 @@ const TABLE = {
     range: [1, Number.MAX_SAFE_INTEGER],
     kafka: "log.retention.bytes",
     deletes: true,
-    describe: "Size that stays when the oldest segments are deleted; proposed by the first leader",
+    describe:
+      "Size of each partition that stays when the oldest segments are deleted; proposed by the " +
+      "first leader",
   },
   retentionKeepUnprocessed: {
     key: "log.retention.keep.unprocessed",
@@ -274,7 +277,7 @@ const TABLE = {
     isSparse: true,
     kafka: "log.local.retention.bytes",
     kafkaUnlimited: "-2",
-    describe: "Size that stays on each node when such copies are deleted",
+    describe: "Size of each partition that stays on each node when such copies are deleted",
   },
   messageTimestampType: {
     key: "log.message.timestamp.type",

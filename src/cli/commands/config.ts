@@ -1,11 +1,12 @@
 import type { LogSettings } from "../../client/index.ts";
+import { topicOf } from "../../common/topics.ts";
 import type { ResolvedSetting } from "../../node/config/config.ts";
 import { settingText } from "../../common/text/quantity.ts";
-import { logFlags, withLog } from "../connection/cluster-logs.ts";
+import { logFlags, partitionsIn, withLog } from "../connection/cluster-logs.ts";
 import { defineCommand } from "../command.ts";
 import { configFlags, configFlagsIn } from "../arguments/config-flags.ts";
 import { confirmDeletions } from "../settings/confirm-deletions.ts";
-import { notesOn, withImpliedLimits } from "../settings/deleting-settings.ts";
+import { notesOn, sizeNotes, withImpliedLimits } from "../settings/deleting-settings.ts";
 import { loadConfig } from "../../server/node-config.ts";
 import { type Column, type OutputFormat, printObject, printRows } from "../output/output.ts";
 import {
@@ -92,6 +93,7 @@ export const set = defineCommand({
     "Writes an entry to the log, so all nodes change at the same point of it. Settings that are\n" +
     "not named stay. `unlimited` or -1 removes a limit, such as segment.ms or retention.*.\n" +
     "A retention below segment.bytes or local.retention.* lowers those too, and shows them.\n" +
+    "retention.bytes counts for each partition.\n" +
     "On a terminal it asks first if the settings let the nodes delete records. In a script, a\n" +
     "change that deletes records at once needs --yes.\n" +
     "Retention deletes whole segments, so a record stays for up to retention.ms plus segment.ms.",
@@ -111,20 +113,24 @@ export const set = defineCommand({
   ],
   async run(args) {
     const given = Object.fromEntries(args.setting.map(assignment)) as Partial<LogSettings>;
-    const { before, after, changes } = await withLog(args, async (log, client) => {
+    const { before, after, changes, partitions } = await withLog(args, async (log, client) => {
       const current = await log.admin.settings();
       const wanted = withImpliedLimits(current, given);
       const confirmDeletion = args.yes || (await confirmDeletions(client, log, wanted));
 
       const changed = await log.admin.changeSettings(wanted, { confirmDeletion });
-      return { before: current, after: changed, changes: wanted };
+      // The change is made, so a failure to count the partitions must not fail the command.
+      const limitsSize = "retentionBytes" in given || "localRetentionBytes" in given;
+      const found = limitsSize ? await partitionsIn(client, topicOf(log.name)).catch(() => []) : [];
+      return { before: current, after: changed, changes: wanted, partitions: found.length };
     });
 
     const names = [...SETTING_NAMES.values()].filter(
       (name) => name in changes || (name === "keyRouting" && after[name] !== before[name]),
     );
     await printSettings(args.writeOut, rowsOf(names, after), rowsOf(names, before));
-    for (const note of notesOn(given, after)) say(`balsa: ${note}`);
+    const notes = [...notesOn(given, after), ...sizeNotes(changes, partitions)];
+    for (const note of notes) say(`balsa: ${note}`);
     if (given.keyRouting !== "any" && after.keyRouting === "any" && before.keyRouting !== "any") {
       say(NOT_HASHED);
     }

@@ -19,7 +19,7 @@ import { logNameIn } from "../arguments/log-flag.ts";
 import { pluralize } from "../output/numbers.ts";
 import { formatCount } from "../../common/text/event-text.ts";
 import { type Column, asTable, printJoined, printObject } from "../output/output.ts";
-import { notesOn, unaskedDeletions } from "../settings/deleting-settings.ts";
+import { notesOn, sizeNotes, unaskedDeletions } from "../settings/deleting-settings.ts";
 import { assignment, SETTING_NAMES, valueText } from "../settings/settings-text.ts";
 import { confirm, say } from "../output/terminal.ts";
 import { logsText } from "../health/named-logs.ts";
@@ -34,6 +34,7 @@ export const create = defineCommand({
   details:
     "Ends when the log takes appends. Settings that are not given are those in the nodes'\n" +
     "configuration; `balsa config set --log NAME` changes them later.\n" +
+    "retention.bytes counts for each partition.\n" +
     "Retention deletes whole segments, so a record stays for up to retention.ms plus segment.ms.",
   positionals: {
     name,
@@ -60,11 +61,13 @@ export const create = defineCommand({
   async run(args) {
     const settings = Object.fromEntries(args.setting.map(assignment)) as Partial<LogSettings>;
     const { ifNotExists, partitions = 1 } = args;
-    const { log, actual } = await withClient(args, async ({ logs }) => {
-      const created = await logs.create(args.name, settings, { ifNotExists, partitions });
+    const { log, actual, count } = await withClient(args, async (client) => {
+      const created = await client.logs.create(args.name, settings, { ifNotExists, partitions });
       // The log has already been created, so a failure to read its settings must not fail the
       // command.
-      return { log: created, actual: await created.admin.settings().catch(() => undefined) };
+      const read = await created.admin.settings().catch(() => undefined);
+      const found = ifNotExists ? await partitionsIn(client, args.name).catch(() => []) : undefined;
+      return { log: created, actual: read, count: found?.length ?? partitions };
     });
     const text = ifNotExists
       ? `the log ${log.name} is there`
@@ -77,7 +80,8 @@ export const create = defineCommand({
     const unasked = unaskedDeletions(settings, actual);
     const advice = withLogFlag("`balsa config set KEY=VALUE` changes that", args.name);
     if (unasked !== undefined) say(`balsa: ${source} ${unasked}; ${advice}`);
-    for (const note of notesOn(settings, actual)) say(`balsa: ${note}`);
+    const sizes = sizeNotes(actual, count);
+    for (const note of [...notesOn(settings, actual), ...sizes]) say(`balsa: ${note}`);
   },
 });
 
@@ -100,12 +104,17 @@ export const extend = defineCommand({
   examples: [["log extend clicks --partitions 6", "up to six consumers share the work"]],
   async run(args) {
     const { partitions } = args;
-    await withClient(args, async (client) => {
+    const settings = await withClient(args, async (client) => {
       const confirmMovedKeys = args.yes || (await confirmExtension(client, args.name, partitions));
       await client.logs.extend(args.name, partitions, { confirmMovedKeys });
+      return client
+        .log(args.name)
+        .admin.settings()
+        .catch(() => ({}));
     });
     const text = `the log ${args.name} has ${partitions} partitions`;
     await printObject(args.writeOut, { name: args.name, partitions }, text);
+    for (const note of sizeNotes(settings, partitions)) say(`balsa: ${note}`);
   },
 });
 

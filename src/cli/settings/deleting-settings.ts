@@ -1,6 +1,6 @@
 import type { LogSettings } from "../../client/index.ts";
 import type { SettingName } from "../../common/log-settings.ts";
-import { formatDuration } from "../../common/text/quantity.ts";
+import { formatDuration, formatSize } from "../../common/text/quantity.ts";
 import { effectNotes } from "../../node/config/setting-effects.ts";
 import { compacts, deletes } from "../../statemachine/settings.ts";
 import { settingKey, valueText } from "./settings-text.ts";
@@ -11,6 +11,17 @@ const DAY_MS = 24 * 60 * 60 * 1000;
 export function notesOn(given: Partial<LogSettings>, settings: LogSettings): readonly string[] {
   const effects = effectNotes(Object.keys(given) as SettingName[], settings);
   return [retentionNote(given, settings) ?? [], effects.map(({ message }) => message)].flat();
+}
+
+/** Returns a note for each size limit among the settings. Users take it for the whole topic's. */
+export function sizeNotes(settings: Partial<LogSettings>, partitions: number): readonly string[] {
+  return (["retentionBytes", "localRetentionBytes"] as const).flatMap((name) => {
+    const bytes = settings[name];
+    if (typeof bytes !== "number" || partitions <= 1) return [];
+    const limit = `${settingKey(name)}=${valueText(name, bytes)}`;
+    const total = formatSize(bytes * partitions);
+    return `${limit} counts for each of the ${partitions} partitions, which makes ${total} in all`;
+  });
 }
 
 /** Describes the settings besides the `given` ones that make a log delete records. */

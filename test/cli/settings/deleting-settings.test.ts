@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import {
   retentionNote,
+  sizeNotes,
   unaskedDeletions,
   withImpliedLimits,
 } from "../../../src/cli/settings/deleting-settings.ts";
@@ -34,6 +35,22 @@ describe("the note on a new log", () => {
   it("is left out if the user has asked for all deletions", () => {
     expect(noteOn("segment.bytes=1MiB", "")).toBeUndefined();
     expect(noteOn("retention.ms=7d", `${COMPACT},delete retention.ms=1d`)).toBeUndefined();
+  });
+});
+
+describe("the note on a size limit", () => {
+  it("gives the sum of a topic's partitions", () => {
+    expect(sizeNotes(changes("retention.bytes=1MiB"), 6)).toEqual([
+      "retention.bytes=1MiB counts for each of the 6 partitions, which makes 6MiB in all",
+    ]);
+    expect(sizeNotes(changes("local.retention.bytes=1GiB"), 2)).toEqual([
+      expect.stringMatching(/^local.retention.bytes=1GiB .* 2GiB in all$/),
+    ]);
+  });
+
+  it("is left out for one partition, and without a limit", () => {
+    expect(sizeNotes(changes("retention.bytes=1MiB"), 1)).toEqual([]);
+    expect(sizeNotes(changes("retention.bytes=unlimited"), 6)).toEqual([]);
   });
 });
 

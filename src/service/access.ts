@@ -62,6 +62,21 @@ const CALLS_FOR_OTHERS: ReadonlySet<string> = new Set([...RELAYED_CALLS, "RelayK
 const CALLER_KEY = "balsa-caller";
 const CERTIFIED_CALLER = /^balsa:client:(\S+) (\S*)$/;
 
+/** gRPC refuses other text as metadata, with an error that would show the credential. */
+const PLAIN_METADATA = /^[!-~]([ -~]*[!-~])?$/;
+/** The metadata that carries any other `authorization` to the leader, in base64. */
+const ENCODED_AUTHORIZATION_KEY = "balsa-authorization";
+
+function metadataWith(authorization: string): Record<string, string> {
+  if (PLAIN_METADATA.test(authorization)) return { authorization };
+  return { [ENCODED_AUTHORIZATION_KEY]: Buffer.from(authorization).toString("base64") };
+}
+
+function authorizationIn(headers: AnyCall["headers"]): string | undefined {
+  const encoded = headers[ENCODED_AUTHORIZATION_KEY]?.toString();
+  return headers.authorization ?? (encoded && Buffer.from(encoded, "base64").toString());
+}
+
 /** A call, or a request that has no path because it is not a call of the client port. */
 type AnyCall = Omit<GuardedCall, "path"> & { readonly path?: string };
 
@@ -178,13 +193,13 @@ export class AccessControl implements PortGuard {
    * @param leader the address to which the metadata is sent
    */
   credentialsOf({ connection, headers }: AnyCall, leader: string): Record<string, string> {
-    const { authorization } = headers;
+    const authorization = authorizationIn(headers);
     const { caller } = connection;
     // Without TLS, a token must not leave this machine, and nobody can tell a member.
-    if (caller === undefined) return authorization && isLoopback(leader) ? { authorization } : {};
-    if (authorization !== undefined) return { authorization };
+    if (caller === undefined && (authorization === undefined || !isLoopback(leader))) return {};
+    if (authorization !== undefined) return metadataWith(authorization);
 
-    const { name, serial = "" } = caller;
+    const { name, serial = "" } = caller ?? {};
     const isClient = name?.kind === "client";
     return { [CALLER_KEY]: isClient ? `balsa:client:${name.name} ${serial}` : "anybody" };
   }
@@ -335,7 +350,7 @@ export class AccessControl implements PortGuard {
 
   #lookUp(call: AnyCall): Identified {
     const { headers, connection } = call;
-    const { authorization } = headers;
+    const authorization = authorizationIn(headers);
     const { rules } = this;
     const { caller } = connection;
     if (rules === undefined && caller === undefined) {

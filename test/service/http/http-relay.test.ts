@@ -85,6 +85,28 @@ describe("An append to a follower", () => {
     expect(await post(TOKEN)).toMatchObject({ status: 200, records: 1 });
   });
 
+  it.each(["Bearer pässwort", "Bearer two\twords"])(
+    "is stored with the header %j",
+    async (text) => {
+      const { follower, leader, post } = await serve();
+      const odd = { headers: { authorization: text } };
+      // A server reads the bytes of a header as Latin-1.
+      const hash = hashOfToken(Buffer.from(text.slice("Bearer ".length)).toString("latin1"));
+
+      for (const { access } of [leader, follower]) access.rules = undefined;
+      expect(await post(odd)).toMatchObject({ status: 200, firstOffset: 0 });
+
+      follower.access.rules = { ...RULES, tokens: RULES.tokens.map((one) => ({ ...one, hash })) };
+      leader.access.rules = follower.access.rules;
+      expect(await post(odd)).toMatchObject({ status: 200, firstOffset: 1 });
+
+      leader.access.rules = RULES;
+      const refusal = await post(odd);
+      expect(refusal).toMatchObject({ status: 503, outcome: "failed" });
+      expect(JSON.stringify(refusal)).not.toContain("Bearer");
+    },
+  );
+
   it("has the rights that the leader gives the caller, and can be repeated later", async () => {
     const { alice, follower, leader, post } = await serveWithTls();
     const refused = { status: 503, outcome: "failed", hint: expect.stringContaining("access") };
@@ -183,7 +205,9 @@ describe("The name of a caller in a call", () => {
   it.each([
     ["a member's append", "node", "n2", "Append", ["append"]],
     ["a member's routing of a name", "node", "n2", "StoreProgress", ["append"]],
-    ["another call of a member", "node", "n2", "Trim", ["read:*"]],
+    ["a member's batches of a Kafka client", "node", "n2", "RelayKafka", ["append"]],
+    ["a member's trim", "node", "n2", "Trim", ["append"]],
+    ["another call of a member", "node", "n2", "DeleteLog", ["read:*"]],
     ["the append of a node that is no member", "node", "n9", "Append", []],
     ["a client's append", "client", "bob", "Append", []],
   ] as const)("gives the right rights to %s", async (_, kind, name, method, rights) => {

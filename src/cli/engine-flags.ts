@@ -1,4 +1,4 @@
-import { fstatSync, realpathSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, readlinkSync, realpathSync } from "node:fs";
 import { memoryLimitBytes } from "../server/memory-limit.ts";
 import { packagePath, PROGRAM } from "../server/package-files.ts";
 
@@ -29,15 +29,15 @@ const FINAL_OPTIONS = [
   // A signal of the profiler would reach the new process before its handler exists, and end it.
   /^--(cpu[-_])?prof/,
 ];
-/** Node marks the descriptors below this number, so that `execve` closes them. */
-const MARKED_DESCRIPTORS = 16;
+/** Linux's `O_CLOEXEC`, which Node does not export. */
+const CLOSE_ON_EXEC = 0o2_000_000;
 
 /**
  * Replaces this process by one with the flags that fit its memory. The process keeps its id, its
  * options and its standard streams. It returns if the process runs on as it is.
  */
 export async function restartWithFlags(): Promise<void> {
-  if (!mayRestart(process) || !isMainProgram() || hasInheritedFile()) return;
+  if (!mayRestart(process) || !isPlainProcess()) return;
 
   const { argv, execArgv, execPath } = process;
   const flags = await flagsFor(await memoryLimitBytes());
@@ -59,33 +59,54 @@ export function mayRestart({
     NODE_FLAGS.includes(option) ||
     (FINAL_OPTIONS.some((pattern) => pattern.test(option)) && !FAILPOINT_SHIM.test(option));
   if (options.some(isFinal) || send !== undefined) return false;
-  if (platform === "win32" || "bun" in versions || "deno" in versions) return false;
+  if (platform !== "linux" || "bun" in versions || "deno" in versions) return false;
   return ![...argv, ...Object.values(env)].some((text) => /\/fd\/\d/.test(text ?? ""));
 }
 
-/** A program that imports the command would run twice. */
-function isMainProgram(): boolean {
+/** Whether Linux shows that the process has nothing which a restart would lose. */
+function isPlainProcess(): boolean {
   try {
-    return [PROGRAM, packagePath("bin/balsa")].includes(realpathSync(process.argv[1] ?? ""));
+    return isMainProgram() && isStartedDirectly() && areOwnDescriptors(closedByRestart());
   } catch {
     return false;
   }
 }
 
+/** A program that imports the command would run twice. */
+function isMainProgram(): boolean {
+  return [PROGRAM, packagePath("bin/balsa")].includes(realpathSync(process.argv[1] ?? ""));
+}
+
+/** Under a loader or an emulator, as in `ld.so node`, `execPath` names that program. */
+function isStartedDirectly(): boolean {
+  return readFileSync("/proc/self/cmdline", "utf8").split("\0")[0] === process.argv0;
+}
+
+/** Returns the targets of the descriptors that `execve` would close, without standard streams. */
+function closedByRestart(): string[] {
+  return readdirSync("/proc/self/fd").flatMap((descriptor) => {
+    // The list has the descriptor with which it was read.
+    const info = `/proc/self/fdinfo/${descriptor}`;
+    if (Number(descriptor) <= 2 || !existsSync(info)) return [];
+
+    const [, flags = ""] = /^flags:\s*(\d+)/m.exec(readFileSync(info, "utf8")) ?? [];
+    const isClosed = (Number.parseInt(flags, 8) & CLOSE_ON_EXEC) !== 0;
+    return isClosed ? readlinkSync(`/proc/self/fd/${descriptor}`) : [];
+  });
+}
+
 /**
- * Whether the parent has passed a file or a socket, as `flock -F` does with its lock. Node's own
- * descriptors are of other kinds.
+ * Whether these are exactly Node's own descriptors. Node marks inherited ones to be closed too, so
+ * only a count tells them apart: each event loop has an eventfd and a pipe, and libuv has a pipe.
  */
-function hasInheritedFile(): boolean {
-  for (let descriptor = 3; descriptor < MARKED_DESCRIPTORS; descriptor++) {
-    try {
-      const stats = fstatSync(descriptor);
-      if (stats.isFile() || stats.isDirectory() || stats.isSocket()) return true;
-    } catch {
-      // The descriptor is not open.
-    }
-  }
-  return false;
+export function areOwnDescriptors(targets: readonly string[]): boolean {
+  const count = (start: string): number => targets.filter((one) => one.startsWith(start)).length;
+  const loops = count("anon_inode:[eventpoll]");
+  const [events, pipeEnds] = [count("anon_inode:[eventfd]"), count("pipe:")];
+  const harmless = count("anon_inode:[io_uring]") + count("/dev/null");
+
+  const isAllCounted = loops + events + pipeEnds + harmless === targets.length;
+  return isAllCounted && events === loops && pipeEnds === 2 * (loops + 1);
 }
 
 /** Returns the flags for this much memory. A flag that V8 does not know would end Node. */

@@ -18,9 +18,17 @@ beforeEach(() => {
 async function optionsOfNode(
   program: string,
   inherited: readonly number[] = [],
+  starter: readonly string[] = [],
 ): Promise<string[]> {
   const words = ["start", "--data-dir", "d", "--listen-client", "127.0.0.1:0"];
-  const child = spawn(process.execPath, ["--no-warnings", program, ...words], {
+  const [command = "", ...rest] = [
+    ...starter,
+    process.execPath,
+    "--no-warnings",
+    program,
+    ...words,
+  ];
+  const child = spawn(command, rest, {
     cwd: folder,
     env: {},
     stdio: ["ignore", "pipe", "inherit", ...inherited],
@@ -31,6 +39,7 @@ async function optionsOfNode(
 
   try {
     await eventually("the node", () => output.includes("node.ready") || child.exitCode !== null);
+    expect(child.exitCode).toBeNull();
     const line = execFileSync("ps", ["-ww", "-o", "args=", "-p", `${child.pid}`]).toString();
     return line.slice(0, line.indexOf(program)).match(/(?<= )--\S+/g) ?? [];
   } finally {
@@ -49,6 +58,17 @@ describe("A node's process", () => {
     const lock = openSync(join(folder, "lock"), "w");
     const options = await optionsOfNode(PROGRAM, [lock]).finally(() => closeSync(lock));
     expect(options).toEqual(["--no-warnings"]);
+  });
+
+  it("is not replaced if that would close an inherited pipe", async () => {
+    const withPipe = ["/bin/bash", "-c", 'exec "$@" 3< <(true)', "bash"];
+    expect(await optionsOfNode(PROGRAM, [], withPipe)).toEqual(["--no-warnings"]);
+  });
+
+  it("is not replaced if the dynamic loader has started it", async () => {
+    const libraries = execFileSync("ldd", [process.execPath], { encoding: "utf8" });
+    const loader = /\/\S*\/ld-\S+/.exec(libraries) ?? [];
+    expect(await optionsOfNode(PROGRAM, [], loader)).toEqual(["--no-warnings"]);
   });
 
   it("is not replaced if another program imports the command", async () => {

@@ -1,14 +1,14 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { flagsFor, mayRestart, NODE_FLAGS } from "../../src/cli/engine-flags.ts";
+import { areOwnDescriptors, flagsFor, mayRestart, NODE_FLAGS } from "../../src/cli/engine-flags.ts";
 import { WITHOUT_DEBUGGER } from "../../src/server/debugger.ts";
 
 const plain = {
   argv: ["node", "balsa", "start"],
   env: {},
   execArgv: [],
-  platform: process.platform,
+  platform: "linux" as const,
   versions: process.versions,
 };
 const GIB = 2 ** 30;
@@ -54,8 +54,20 @@ describe("A node's process is replaced", () => {
     { execArgv: ["--import", "tracer.mjs"] },
     { execArgv: NODE_FLAGS.slice(-1) },
     { send: () => true },
-    { platform: "win32" as const },
+    { platform: "darwin" as const },
     { argv: ["node", "balsa", "start", "--config", "/dev/fd/3"] },
     { env: { BALSA_CONFIG: "/proc/self/fd/3" } },
   ])("not with %j", (given) => expect(mayRestart({ ...plain, ...given })).toBe(false));
+});
+
+describe("The descriptors that a restart would close", () => {
+  const PIPE = ["pipe:[1]", "pipe:[1]"];
+  const OWN = ["anon_inode:[eventpoll]", "anon_inode:[eventfd]", "/dev/null", ...PIPE, ...PIPE];
+
+  it("are Node's own if there are no others", () => expect(areOwnDescriptors(OWN)).toBe(true));
+
+  it.each([[["pipe:[2]"]], [PIPE], [["anon_inode:[eventfd]"]], [["/dev/pts/0"]], [["socket:[3]"]]])(
+    "are not with %j",
+    (inherited) => expect(areOwnDescriptors([...OWN, ...inherited])).toBe(false),
+  );
 });

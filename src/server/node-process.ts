@@ -34,6 +34,7 @@ import { momentHook } from "./moment-hook.ts";
 import { memoryLimitBytes } from "./memory-limit.ts";
 import { NodeAccess } from "./node-access.ts";
 import type { NodeLogger } from "./node-logger.ts";
+import { ReadyLines } from "./ready-lines.ts";
 import { type Closable, openPorts, type PortsByName } from "./open-ports.ts";
 import { supervisedRoute } from "./peer-proxies.ts";
 import { addProcessMetrics } from "./process-metrics.ts";
@@ -114,6 +115,7 @@ export async function runNode(
   const memoryBytes = await memoryLimitBytes();
   const nodeOptions = { ...config.node, namedLogFiles: limits.namedLogFiles, memoryBytes };
   const ports: PortsByName = {};
+  const lines = new ReadyLines((event) => logger.trace(event));
   const node = await LogNode.start(nodeOptions, {
     clock: systemClock,
     scheduler,
@@ -125,7 +127,7 @@ export async function runNode(
     ...remote,
     metrics,
     problems: () => [...access.problems, ...lostFiles.problems],
-    trace: (event) => logger.trace(event),
+    trace: lines.trace,
     lostFiles: () => lostFiles.watch.lost,
     halt,
     embedded,
@@ -141,11 +143,7 @@ export async function runNode(
   const open: Closable[] = [node];
   const close = async () => {
     await node.resign();
-    try {
-      for (const part of open.toReversed()) await part.close();
-    } finally {
-      await releaseFolder();
-    }
+    await closeInReverse(open).finally(releaseFolder);
   };
 
   try {
@@ -157,11 +155,17 @@ export async function runNode(
     const hasClientPort = shortLived?.hasClientPort ?? true;
     const parts = { node, peers, access, limits, memoryBytes, scheduler, metrics, logger, version };
     const service = await openPorts({ ...parts, config, settings, hasClientPort }, ports, open);
+    lines.portsListen();
     return { node, service, config, fileSystem, close };
   } catch (thrown) {
+    lines.startFailed();
     await close();
     throw thrown;
   }
+}
+
+async function closeInReverse(parts: readonly Closable[]): Promise<void> {
+  for (const part of parts.toReversed()) await part.close();
 }
 
 /** The store may be a folder inside the data directory, and then it moves with that. */

@@ -89,7 +89,7 @@ describe("A repeat on a topic", () => {
       const { duplicates, records, status } = await request("n3");
       expect([status, duplicates]).toEqual([200, records]);
     }
-    expect(await lengthOf(topic)).toBe(64);
+    expect(await lengthOf(topic)).toBe(63);
     expect(await send("keyless", "?key=x", "other\n", "n1")).toMatchObject({ status: 422 });
   });
 

@@ -1,4 +1,5 @@
 import { LogError } from "../common/errors.ts";
+import { partitionOf } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import { topicOf } from "../common/topics.ts";
 import type { LogApi, NodeApi } from "../node/node-api.ts";
@@ -33,7 +34,9 @@ export async function upgrade(
     const isOver = signal.aborted || clock.nowMs() >= deadlineMs;
     if (names.length > 0 && isOver) throw notRaised(clusterVersion, names);
 
-    const unverifiedTopics = topicsOf(node, isUnsettled);
+    // Partition 0 decides, and the others follow it within a second.
+    const isOpen = (log: LogApi) => partitionOf(log.name).partition === 0 && isUnsettled(log);
+    const unverifiedTopics = topicsOf(node, isOpen);
     if (names.length === 0 && (isOver || unverifiedTopics.length === 0)) {
       const isAny = (log: LogApi) => log.recoveredReplica?.keyRouting.isAny === true;
       return { clusterVersion, topicsWithAnyRouting: topicsOf(node, isAny), unverifiedTopics };

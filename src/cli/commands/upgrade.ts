@@ -3,6 +3,9 @@ import { defineCommand } from "../command.ts";
 import { printObject } from "../output/output.ts";
 import { say } from "../output/terminal.ts";
 
+/** Each call waits three seconds for the verification of the keys. */
+const MAX_CALLS = 10;
+
 export const upgrade = defineCommand({
   details:
     "Raises the cluster version after every node runs a newer Balsa. From then on the log may\n" +
@@ -13,7 +16,12 @@ export const upgrade = defineCommand({
   flags: clusterFlags,
   examples: [["upgrade", "once every node runs the newer program"]],
   async run(args) {
-    const result = await withClient(args, ({ admin }) => admin.upgrade());
+    const result = await withClient(args, async ({ admin }) => {
+      for (let calls = 1; ; calls++) {
+        const answer = await admin.upgrade();
+        if (answer.unverifiedTopics.length === 0 || calls === MAX_CALLS) return answer;
+      }
+    });
     await printObject(args.writeOut, result, `cluster version ${result.clusterVersion}`);
 
     if (result.topicsWithAnyRouting.length > 0) {

@@ -100,23 +100,22 @@ export async function deleteKey(site: Operator, log: ToldLog): Promise<void> {
   const key = String(site.oneOf(log.records).key);
   const sentMs = site.wallMs;
   await site.retry("delete a key", async () => {
-    const view = topicHandle(site, log).view();
+    const view = site.handle(log).view();
     try {
       await view.del(key);
     } finally {
       await view.close();
     }
   });
-  site.note("key deleted", `${key} in ${topicOf(log)}`);
-  for (const one of partitionsOf(site, log)) {
-    // An attempt that failed may have written a tombstone, too.
-    const { highWatermark } = await site.retry("ask for offsets", () => site.handle(one).offsets());
-    while (endOf(one) < highWatermark) {
-      one.records.push({ key, value: null, offset: endOf(one), sentMs });
-    }
-    const { value = null } = newestByKey(await readRecords(site, one)).get(key) ?? {};
-    demand(value === null, `the deleted key ${key} lives on in ${one.name}`);
+  site.note("key deleted", `${key} in ${log.name}`);
+
+  // An attempt that failed may have written a tombstone, too.
+  const { highWatermark } = await site.retry("ask for offsets", () => site.handle(log).offsets());
+  while (endOf(log) < highWatermark) {
+    log.records.push({ key, value: null, offset: endOf(log), sentMs });
   }
+  const { value = null } = newestByKey(await readRecords(site, log)).get(key) ?? {};
+  demand(value === null, `the deleted key ${key} lives on in ${log.name}`);
 }
 
 export async function trim(

@@ -16,7 +16,8 @@ export async function createLogs(site: Operator, settings: Partial<LogSettings>)
     await admin.changeSettings(settings);
     await learnLog(site, DEFAULT_LOG_NAME);
   } else {
-    await logs.create("orders", settings, { partitions });
+    // Each partition gets its records by its own name, whatever their keys.
+    await logs.create("orders", { ...settings, keyRouting: "any" }, { partitions });
     for (let at = 0; at < partitions; at++) await learnLog(site, partitionName("orders", at));
   }
   site.note("log created", `${partitions} partitions, ${JSON.stringify(settings)}`);

@@ -62,6 +62,8 @@ describe("imports", () => {
       "src/service/group-sources.ts",
       "src/service/logs.ts",
       "src/service/metrics-text.ts",
+      "src/statemachine/catalogue.ts",
+      "src/storage/backup/backup-folder.ts",
     ]);
   });
 

@@ -38,7 +38,7 @@ class Loops {
       this.attempts++;
       throw NO_LEADER;
     };
-    const binding = { name, channel, failed: (_address, error) => error };
+    const binding = { key: name, channel, failed: (_address, error) => error };
     return { ...this.#shared, binding, endpoints: this.#endpoints.forLog() };
   }
 

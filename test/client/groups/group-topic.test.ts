@@ -194,7 +194,7 @@ describe("A group's work on a topic", () => {
     const channel = Reflect.get(LogBinding.prototype, "channel");
     using outage = vi.spyOn(LogBinding.prototype, "channel");
     outage.mockImplementation(function (this: LogBinding, ...args) {
-      if (this.name !== "rides") return channel.apply(this, args);
+      if (this.key !== "rides@0") return channel.apply(this, args);
       return Promise.reject(new LogError("UNAVAILABLE", "no leader"));
     });
     work({ from: "end" }, {}, rides);

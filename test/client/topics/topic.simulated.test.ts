@@ -18,7 +18,7 @@ async function started() {
   return { client, cluster, run, threePolls, topicOf };
 }
 
-const namesOf = (partitions) => partitions.map(({ binding }) => binding.name);
+const namesOf = (partitions) => partitions.map(({ binding }) => binding.key);
 
 describe("Topic", () => {
   it("has all partitions under the topic's name, and one under that of a partition", async () => {

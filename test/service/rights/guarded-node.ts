@@ -1,4 +1,5 @@
 import { DEFAULT_LOG, type LogId } from "../../../src/common/log-id.ts";
+import { isSamePartition } from "../../../src/common/partition-name.ts";
 import { systemClock } from "../../../src/common/system-platform.ts";
 import type { Right } from "../../../src/common/rights.ts";
 import type { LogApi } from "../../../src/node/node-api.ts";
@@ -25,7 +26,7 @@ export function logsOf(cluster: SmallCluster): readonly LogApi[] {
 }
 
 export function logNamed(cluster: SmallCluster, name: string): LogApi {
-  return logsOf(cluster).find((log) => log.name === name) as LogApi;
+  return logsOf(cluster).find((log) => isSamePartition(log.name, name)) as LogApi;
 }
 
 export function kafkaCaller(cluster: SmallCluster, rights: readonly Right[]) {

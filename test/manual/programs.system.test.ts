@@ -87,7 +87,7 @@ describe("the programs of the guide", () => {
     expect(await folder.run("balsa kv get --log people2 changed")).toContain("new");
 
     const records = await folder.run("balsa tail --log people --key twice -o start -e --json");
-    expect(records.trim().split("\n")).toHaveLength(2);
+    expect(JSON.parse(records)).toMatchObject([{ value: "old" }, { value: null }]);
     expect(await folder.run(`${move} || true`)).toContain("the new topic has records");
   });
 

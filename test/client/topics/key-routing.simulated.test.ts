@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { codecs, type Log, type TailOptions } from "../../../src/index.ts";
 import { createTestCluster } from "../../../src/testing/index.ts";
+import { COMPACTED, keyOf, startRouted } from "../../features/keys/routed-topics.ts";
 import { breakPartition } from "../../support/broken-partition.ts";
 import { keysOf } from "./producer-rig.ts";
 
@@ -125,5 +126,31 @@ describe("A handle from before an empty topic was extended", () => {
     await other.log("people").view({ codec }).put(KEY, "new");
 
     expect(await read(old)).toBe("new");
+  });
+});
+
+describe("Before, during and after an upgrade from cluster version 15", () => {
+  it("a view works if the keys are at home, and deletes no stray key in vain", async () => {
+    const { client, cluster, create, offer, replaceNodes } = await startRouted({ isOld: true });
+    const key = keyOf(2);
+    for (const topic of ["home", "stray"]) await create(topic, COMPACTED);
+    await offer("stray", 1, key);
+    await replaceNodes();
+
+    const [home, stray] = ["home", "stray"].map((topic) => client.log(topic).view({ codec }));
+    const useBoth = async (): Promise<void> => {
+      await home.put(key, "value", { ifOffset: null });
+      expect(await home.get(key)).toBe("value");
+      await home.del(key);
+      await expect(stray.get(key)).rejects.toThrow("may be in any partition");
+      await expect(stray.del(key)).rejects.toThrow("may be in any partition");
+    };
+    await cluster.result(useBoth());
+
+    let isUpgraded = false;
+    const upgrade = client.admin.upgrade().finally(() => (isUpgraded = true));
+    for (let last = false; !last; last = isUpgraded) await cluster.result(useBoth());
+    await upgrade;
+    await cluster.result(useBoth());
   });
 });

@@ -1,6 +1,7 @@
 /**
  * The compacted topic of a run with `keyedTopic`. The keys of each partition are written out, so
- * that the checks do not ask the code that they judge.
+ * that the checks do not ask the code that they judge. The last one is written so rarely that its
+ * tombstone has time to be dropped.
  */
 export const KEYED_TOPIC = {
   name: "people",

@@ -61,7 +61,7 @@ export class Operations {
   /** The keys that the log's records may have. Undefined if they have none. */
   get keys(): readonly string[] | undefined {
     const { partition, topic } = partitionOf(this.log.name);
-    if (topic === KEYED_TOPIC.name) return KEYED_TOPIC.keys[partition];
+    if (topic === KEYED_TOPIC.name) return KEYED_TOPIC.keys[partition]?.slice(0, -1);
 
     const { keys: length } = this.simulation.options;
     return length === undefined ? undefined : Array.from({ length }, (_, at) => `k${at + 1}`);

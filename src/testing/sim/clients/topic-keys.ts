@@ -47,7 +47,7 @@ export class TopicKeyClient extends Program {
       () => this.#change(topic, view),
       () => this.#change(topic, view),
       () => this.#stray(run, topic),
-      () => this.#copy(run, view),
+      () => this.#copy(run, topic, view),
     ] as const;
 
     while (!this.isStopped) {
@@ -75,18 +75,27 @@ export class TopicKeyClient extends Program {
     const entry = await view.entry(key);
     this.#noteRead(home, key, invokedMs, entry);
 
-    const drawn = this.#draw(key);
-    const lastKeyOffset = this.oneOf(undefined, entry?.offset ?? null);
+    const drawn = this.#draw(key, { deleted: this.oneOf(true, false) });
+    await this.#write(topic, home, drawn, this.oneOf(undefined, entry?.offset ?? null));
+  }
+
+  async #write(
+    topic: Log,
+    home: Operations,
+    drawn: DrawnBatch,
+    lastKeyOffset?: number | null,
+  ): Promise<void> {
     const options = lastKeyOffset === undefined ? {} : { ifOffset: lastKeyOffset };
     const operation = home.beginAppend(this.name, drawn);
     if (lastKeyOffset !== undefined) operation.lastKeyOffset = lastKeyOffset;
 
     // A tombstone has its name in a header, which `del` cannot give it.
     await using producer = topic.producer();
+    await using view = topic.view();
     const [input] = drawn.inputs as [AppendInput];
     const appending =
       typeof input.value === "string"
-        ? view.put(key, Buffer.from(input.value), options)
+        ? view.put(input.key as string, Buffer.from(input.value), options)
         : producer.append(input, options);
     await appending.then(
       ({ offset }) => home.acknowledge(operation, offset),
@@ -101,7 +110,7 @@ export class TopicKeyClient extends Program {
     const wrong = (at + 1) % KEYED_TOPIC.partitions;
     const operations = this.#partitions()[wrong] as Operations;
 
-    const drawn = this.#draw(key);
+    const drawn = this.#draw(key, { deleted: false });
     const operation = operations.beginAppend(this.name, drawn);
     await using producer = client.log(partitionName(KEYED_TOPIC.name, wrong)).producer();
     await producer.appendBatch(drawn.inputs).then(
@@ -110,20 +119,26 @@ export class TopicKeyClient extends Program {
     );
   }
 
-  /** Lists all keys, and catches up later, when compaction may have dropped tombstones. */
-  async #copy({ host }: Run, view: View): Promise<void> {
+  /** Lists all keys, deletes one, and catches up when its tombstone may have been dropped. */
+  async #copy({ host }: Run, topic: Log, view: View): Promise<void> {
     const copy = new Map<string, Value>();
     const noteAll = (invokedMs: number): void => {
-      for (const home of this.#partitions()) {
-        for (const key of home.keys ?? []) this.#noteRead(home, key, invokedMs, copy.get(key));
+      for (const [at, home] of this.#partitions().entries()) {
+        const keys = KEYED_TOPIC.keys[at] ?? [];
+        for (const key of keys) this.#noteRead(home, key, invokedMs, copy.get(key));
       }
     };
+
+    const { at, home } = this.#drawKey();
+    const rare = KEYED_TOPIC.keys[at]?.at(-1) as string;
+    await this.#write(topic, home, this.#draw(rare, { deleted: false }));
 
     const listedMs = this.operations.nowMs;
     for await (const [key, value, offset] of view.entries()) copy.set(key, { offset, value });
     noteAll(listedMs);
 
-    await host.sleep(this.oneOf(100, 1000, 4000));
+    await this.#write(topic, home, this.#draw(rare, { deleted: true }));
+    await host.sleep(this.oneOf(100, 3000, 6000));
     const watchedMs = this.operations.nowMs;
     for await (const change of view.watch({ to: "end" })) {
       if (change.type === "del") copy.delete(change.key);
@@ -147,8 +162,7 @@ export class TopicKeyClient extends Program {
     return all[randomInteger(this.random, 0, all.length - 1)] as PlacedKey;
   }
 
-  #draw(key: string): DrawnBatch {
-    const deleted = this.random.next() < 0.5;
+  #draw(key: string, { deleted }: { readonly deleted: boolean }): DrawnBatch {
     return keyedBatch(`${this.name}-${++this.#batches}-0`, { key, deleted });
   }
 }

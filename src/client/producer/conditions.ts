@@ -125,13 +125,10 @@ export function withConditionHint(
   expect: AppendExpectation | undefined,
 ): LogError {
   const isAboutKey = error.code === "INVALID_ARGUMENT" && expect?.lastKeyOffset !== undefined;
-  if (!isAboutKey || error.hint !== undefined) return error;
-  return copyError(error, {
-    hint:
-      "a condition on a key needs a record with a key, and a log with compaction or " +
-      "`balsa config set key.index=true`, which deletes nothing; expect: { nextOffset } works in " +
-      "every log",
-  });
+  if (!isAboutKey) return error;
+
+  const otherWay = "the condition expect: { nextOffset } works in every partition";
+  return copyError(error, { hint: error.hint ? `${error.hint}; ${otherWay}` : otherWay });
 }
 
 /** Converts a condition to the fields of a request. */

@@ -115,9 +115,11 @@ describe("A read of a topic", () => {
     expect(await records(topic, "?key=none&from=newest")).toBe("");
     expect(await records(topic, `?key=k&from=newest&to=@${Date.now() + 60_000}`)).toBe("2:b");
 
-    const stream = await follow(urlOf(topic, "?key=k"), "0,0,1");
+    const stream = await follow(urlOf(topic, "?key=k"));
     await fill(topic, "2:c", "?key=k");
-    expect([await stream.has(2), stream.ids.at(-1)]).toEqual(["2:b 2:c", "0,0,3"]);
+    expect(await stream.has(3)).toBe("2:a 2:b 2:c");
+    const resumed = await follow(urlOf(topic, "?key=k", "n3"), stream.ids.at(-2));
+    expect(await resumed.has(1)).toBe("2:c");
   });
 
   it("fails as a whole, and names the partition, if one lacks records", async () => {

@@ -656,7 +656,7 @@ describe("a restore from several backups", () => {
       log: "t",
       wallMs,
     });
-    expect(notes).toEqual([expect.stringContaining("of the log t are older than retention.ms")]);
+    expect(notes).toEqual([expect.stringContaining("of the log t@0 are older than retention.ms")]);
   });
 
   it("ignores the later retention of a partition 0 that does not reach back", async () => {
@@ -1058,7 +1058,7 @@ describe("a backup of a topic with partitions", () => {
     const logs = [toCopy(old), toCopy(old, first), toCopy(old, second, append)];
     const { cluster } = await restored(disk, await backUp(disk, logs));
 
-    expect(await cluster.contents()).toEqual({ t: 0, "t@1": 1 });
+    expect(await cluster.contents()).toEqual({ "t@0": 0, "t@1": 1 });
     await expect(cluster.result((await producerIn(cluster)).lastSequence)).rejects.toThrow(
       "of the records 0 to 1, some may be missing",
     );

@@ -119,7 +119,7 @@ function checkOffset(name: string, offset: unknown): void {
   );
 }
 
-/** Adds a hint to the refusal of a conditional append. The append stream does not carry hints. */
+/** Adds the library's other kind of condition to the hint of a refused condition on a key. */
 export function withConditionHint(
   error: LogError,
   expect: AppendExpectation | undefined,

@@ -131,11 +131,12 @@ describe("A handle from before an empty topic was extended", () => {
 
 describe("Before, during and after an upgrade from cluster version 15", () => {
   it("a view works if the keys are at home, and deletes no stray key in vain", async () => {
-    const { client, cluster, create, offer, replaceNodes } = await startRouted({ isOld: true });
+    const rig = await startRouted({ isOld: true });
+    const { client, cluster, create, offer } = rig;
     const key = keyOf(2);
     for (const topic of ["home", "stray"]) await create(topic, COMPACTED);
     await offer("stray", 1, key);
-    await replaceNodes();
+    await rig.replaceNodes();
 
     const [home, stray] = ["home", "stray"].map((topic) => client.log(topic).view({ codec }));
     const useBoth = async (): Promise<void> => {

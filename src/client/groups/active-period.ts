@@ -106,7 +106,7 @@ export class ActivePeriod {
     this.settled(next);
   }
 
-  /** Records that the program has committed `next`, which settles the failed appends up to there. */
+  /** Records that the program has committed `next`, which settles the failed appends before it. */
   settled(next: number): void {
     if (next === this.givenUp) this.givenUp = undefined;
     this.#unsent = this.#unsent.filter((position) => position > next);

@@ -125,7 +125,7 @@ export class HandlerPool<V> {
     if (--this.#running === 0) this.#onIdle?.();
   }
 
-  /** Waits for the lease and then for a permit, so that an outage keeps no other partition waiting. */
+  /** Waits for the lease before the permit, so that an outage keeps no other partition waiting. */
   async #admit(first: number): Promise<boolean> {
     const { permits } = this.#run;
     const stopped = this.#stopped;

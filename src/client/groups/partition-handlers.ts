@@ -144,7 +144,7 @@ export class PartitionHandlers<V> {
     };
   }
 
-  /** Runs the handler, and returns its results. Returns undefined if the records must come again. */
+  /** Returns the handler's results, or undefined if the records must come again. */
   async #handle(period: ActivePeriod, delivery: Delivery<V>): Promise<HandlerResults | undefined> {
     const { consumer, options } = this.#run;
     this.#generation.beforeDelivery();

@@ -198,7 +198,7 @@ describe("A position of the program before deleted records", () => {
     expect(await run(2)).toEqual([5]);
   });
 
-  it("fails if it lacks a delivered record, moves nothing, and gives advice that works", async () => {
+  it("fails if it lacks a delivered record, moves nothing, and advises what works", async () => {
     await using setting = await trimmed();
     const { positions, run } = setting;
 

@@ -36,8 +36,8 @@ export class GroupRun<V> {
   readonly permits: Semaphore;
   readonly budget: ReadBudget;
   readonly failures: PartitionFailures;
-  /** The pools of handlers that have unfinished records. */
-  readonly busyPools = new Set<unknown>();
+  /** How many partitions have unfinished records. They share the lead over a slow handler. */
+  busyPartitions = 0;
   /** How many calls of `onRevoked` are running. */
   revocations = 0;
   readonly #scope = new Scope();

@@ -24,7 +24,7 @@ export class GroupWork<V> implements Consumer<V> {
   readonly #partitions: GroupPartitions;
   readonly #handler: (records: readonly LogRecord<V>[]) => unknown;
   /** The oldest call comes first. */
-  readonly #running = new Set<{ what: string | number; partition: number; sinceMs: number }>();
+  readonly #running: { what: string | number; partition: number; sinceMs: number }[] = [];
   #stallMs = FIRST_STALL_MS;
   #cancelWatch: Cancel | undefined;
 
@@ -61,12 +61,12 @@ export class GroupWork<V> implements Consumer<V> {
   /** @param what the name of the function, or the first offset of a handler */
   async #call(what: string | number, partition: number, callback: () => unknown): Promise<unknown> {
     const call = { what, partition, sinceMs: this.#partitions.sourceAt(0).clock.nowMs() };
-    this.#running.add(call);
+    this.#running.push(call);
     if (this.#cancelWatch === undefined) this.#watch();
     try {
       return await awaitReturned(await inOwnContext(callback));
     } finally {
-      this.#running.delete(call);
+      this.#running.splice(this.#running.indexOf(call), 1);
     }
   }
 

@@ -69,12 +69,14 @@ export class HandlerPool<V> {
 
     const handled = this.#handleInOrderOfKeys(task, first);
     const ended = this.#finish(task, first, handled, this.#unfinished.at(-1)?.ended);
-    this.#unfinished.push({ next, weight, ended });
+    if (this.#unfinished.push({ next, weight, ended }) === 1) this.#run.busyPartitions++;
     this.#weight += weight;
 
-    const pools = this.#run.busyPools.add(this);
-    const isFull = () => this.#weight * pools.size > TASKS_AHEAD * (this.#width - 1);
-    while (isFull() && !this.#stopped.aborted) await this.#unfinished[0]?.ended;
+    while (this.#isFull && !this.#stopped.aborted) await this.#unfinished[0]?.ended;
+  }
+
+  get #isFull(): boolean {
+    return this.#weight * this.#run.busyPartitions > TASKS_AHEAD * (this.#width - 1);
   }
 
   /** Records that no further task lies before `position`. */
@@ -94,7 +96,7 @@ export class HandlerPool<V> {
   /** Resolves when no task can do anything more. @throws the first failure of the partition */
   async ended(): Promise<void> {
     await this.#unfinished.at(-1)?.ended;
-    this.#run.busyPools.delete(this);
+    if (this.#unfinished.length > 0) this.#run.busyPartitions--;
     if (this.#fault !== undefined) throw this.#fault.thrown;
   }
 
@@ -179,7 +181,7 @@ export class HandlerPool<V> {
     const { next, weight } = this.#unfinished.shift() as Unfinished;
     this.#period.finished = next;
     this.#weight -= weight;
-    if (this.#unfinished.length === 0) this.#run.busyPools.delete(this);
+    if (this.#unfinished.length === 0) this.#run.busyPartitions--;
   }
 
   #endAt(first: number): void {

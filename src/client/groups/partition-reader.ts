@@ -12,7 +12,7 @@ import type { Membership } from "./membership.ts";
 import type { Holder } from "./read-budget.ts";
 
 /** The memory that a record takes besides its bytes. */
-const RECORD_OVERHEAD_BYTES = 300;
+const RECORD_OVERHEAD_BYTES = 600;
 
 /** The records for one call of a handler, or one record with the reason why it has no value. */
 export type Delivery<V> =
@@ -77,6 +77,8 @@ export class PartitionReader<V> implements Holder {
         const first = this.#taken;
         this.#taken = Math.min(consumer.endOfDelivery(this.#records, first), this.#records.length);
         const part = this.#records.slice(first, this.#taken);
+        // Delivered records must not stay in memory until the end of a large array.
+        (this.#records as unknown[]).fill(undefined, first, this.#taken);
         this.#tail.advancePast(part.at(-1) as LogRecord);
 
         let records: LogRecord<V>[] = [];
@@ -109,8 +111,8 @@ export class PartitionReader<V> implements Holder {
   /** Reads the next array for which the budget has room. */
   async #fetch(signal: AbortSignal): Promise<void> {
     const { budget, failures, topic } = this.#run;
-    // The tail still refers to the array, which would keep its records in memory.
-    this.#taken = this.#records.length = 0;
+    this.#records = [];
+    this.#taken = 0;
 
     while (this.#records.length === 0) {
       const hasWaited = this.#isEvicted;
@@ -131,7 +133,8 @@ export class PartitionReader<V> implements Holder {
   #closeStream(): void {
     this.#arrays?.return().catch(() => undefined);
     this.#arrays = undefined;
-    this.#taken = this.#records.length = 0;
+    this.#records = [];
+    this.#taken = 0;
   }
 
   #undecodable(record: LogRecord, error: LogError): Delivery<V> {

@@ -2,7 +2,7 @@ import type { Scheduler } from "../../common/platform.ts";
 import { within } from "../../common/scope.ts";
 
 /** The small arrays of a reader share this much memory, and the large ones as much again. */
-const BUDGET_BYTES = 16 * 1024 * 1024;
+const BUDGET_BYTES = 24 * 1024 * 1024;
 /** While partitions wait for room, the oldest holder loses its array this often. */
 const EVICT_EVERY_MS = 1000;
 

@@ -209,6 +209,20 @@ describe("The results of a job", () => {
     const [letter] = await cluster.read({ log: "dead" });
     expect(letter?.headers.get("balsa-error")).toContain(message);
   });
+
+  it("may be promises in an array, and fail their job if one rejects", async () => {
+    const { cluster, order, start, written } = await startRig({ nodes: 1 });
+    await order(numbered(2));
+    const later = async (job: Job<string>) => {
+      await cluster.sleep(100);
+      if (job.offset === 0) throw new Error("no");
+      return bill(job)[0];
+    };
+
+    start((job) => [later(job)], { maxAttempts: 1, deadLetters: "dead" });
+
+    expect([await written(1), await written(1, "dead")]).toEqual([["bill 1"], ["0"]]);
+  });
 });
 
 describe("A dead job", () => {

@@ -164,8 +164,7 @@ describe("a program on three nodes", () => {
       const { cluster, client } = await simulated();
       const log = await client.logs.create("users", { cleanupPolicy: "compact" }, { partitions });
       const view = log.view({ codec: codecs.text });
-      const first = client.log("users@0").view({ codec: codecs.text });
-      await first.put("ann", "1");
+      await view.put("ann", "1");
       for (const call of [
         () => view.del("ann"),
         () => log.admin.roll(),
@@ -177,7 +176,7 @@ describe("a program on three nodes", () => {
         await cluster.restart(leader);
         await cluster.sleep(2000);
       }
-      expect(await first.get("ann")).toBeUndefined();
+      expect(await view.get("ann")).toBeUndefined();
       expect(await log.admin.settings()).toMatchObject({ segmentBytes: 65_536 });
     },
   );

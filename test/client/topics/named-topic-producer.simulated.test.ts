@@ -180,6 +180,27 @@ describe("A named producer on a topic", () => {
     await expectOnce(300);
   });
 
+  it("refuses no append that comes faster than the turns, if the program drains", async () => {
+    const { cluster, expectOnce, run } = await started();
+    const program = cluster.program();
+    const client = await run(program.connect({ retry: { maxElapsedMs: 250 } }));
+    const producer = client.log("rides").producer({ name: "rows" });
+    await run(producer.lastSequence);
+
+    const appendAll = async () => {
+      const appends = [];
+      for (const row of rowsOf(400)) {
+        appends.push(producer.append(row).catch((error) => error));
+        await producer.drain();
+        await program.sleep(1);
+      }
+      return Promise.all(appends);
+    };
+
+    expect((await run(appendAll())).find((one) => one instanceof Error)).toBeUndefined();
+    await expectOnce(400);
+  });
+
   it("sends nothing to the other partitions once one has fenced it", async () => {
     const { client, named, run, stored } = await started();
     const producer = named();

@@ -34,6 +34,13 @@ interface Header {
   readonly line: number;
 }
 
+/** What tells a title from a header. */
+interface HeaderLook {
+  readonly lineBelow: number;
+  /** Whether a blank follows a separator, as in a sentence. */
+  readonly isSpaced: boolean;
+}
+
 const SEPARATORS = [",", ";", "\t", "|"];
 /** Databases write these separators without quoting, so a quote beside them may be text. */
 const UNQUOTED_SEPARATORS = new Set(["\t", "|"]);
@@ -56,8 +63,8 @@ export class CsvRows {
   #line = 1;
   #dialect: Dialect | undefined;
   #header: Header | undefined;
-  /** It is known until the first row, which begins there unless blank lines come between. */
-  #lineBelowHeader: number | undefined;
+  /** It is kept until the first row is read. */
+  #headerLook: HeaderLook | undefined;
 
   static async open(options: CsvOptions): Promise<CsvRows> {
     return new CsvRows(await import("csv-parse/sync"), options);
@@ -164,7 +171,7 @@ export class CsvRows {
 
     if (this.#header === undefined) {
       this.#header = this.#headerOf(cells);
-      this.#lineBelowHeader = this.#line + lines.length;
+      this.#headerLook = { lineBelow: this.#line + lines.length, isSpaced: this.#isSpaced(lines) };
       return undefined;
     }
     if (this.#repeatsHeader(cells, this.#header)) return undefined;
@@ -187,13 +194,14 @@ export class CsvRows {
         "if the row is whole, add a line end",
       );
     }
-    if (missing.length > 0 && this.#line > (this.#lineBelowHeader ?? this.#line)) {
+    if (this.#followsTitle(lines, missing.length > 0)) {
       throw this.#refusal(
-        `has fewer cells than line ${line}, which stands apart like a title`,
-        `${HEADER_HINT}; if it is the header, delete the blank lines below it`,
+        `does not fit line ${line}, which looks like a title`,
+        `${HEADER_HINT}; if it is the header, delete the blank lines below it, ` +
+          "and the blanks after its separators",
       );
     }
-    this.#lineBelowHeader = undefined;
+    this.#headerLook = undefined;
 
     const key = keyColumn === undefined ? undefined : (cells[keyColumn] ?? "");
     if (key === "") {
@@ -210,6 +218,19 @@ export class CsvRows {
       value: Buffer.from(`{${members.join(",")}}`),
       place: `line ${this.#line}`,
     };
+  }
+
+  /** A true header may show one sign of a title, but hardly two. */
+  #followsTitle(lines: readonly string[], isShort: boolean): boolean {
+    if (this.#headerLook === undefined) return false;
+    const { isSpaced, lineBelow } = this.#headerLook;
+    const signs = [isShort, this.#line > lineBelow, isSpaced && !this.#isSpaced(lines)];
+    return signs.filter(Boolean).length >= 2;
+  }
+
+  #isSpaced(lines: readonly string[]): boolean {
+    const bare = this.#withoutQuotedCells(lines.join("\n"));
+    return bare.includes(`${this.#dialect?.delimiter ?? ","} `);
   }
 
   /** Refuses a row that the separator has not cut, if it is no row of this table. */

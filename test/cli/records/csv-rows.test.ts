@@ -76,7 +76,15 @@ describe("A CSV file", () => {
     }
   });
 
+  it.each(["Orders, May 3, 2027\n", "Orders, May\n\n"])("is refused below %j", async (title) => {
+    const rows = rowsOf([Buffer.from(title + CLEAN)], {});
+    await expect(rows.next()).rejects.toThrow("does not fit line 1");
+  });
+
   it.each<[string, string, string, CsvOptions?]>([
+    ["blanks only in its header", "a, b\n1,2\n3\n", '{"a":"1","b":"2"}{"a":"3","b":""}'],
+    ["blanks and a short row", "a, b, c\n1, 2\n", '{"a":"1","b":"2","c":""}'],
+    ["a blank line below its header", "a, b\n\n1, 2\n", '{"a":"1","b":"2"}'],
     ["rows without their last cells", "a,b\n1\n\n2\n", '{"a":"1","b":""}{"a":"2","b":""}'],
     ["quotes in bare cells", '5";b\n27" screen;6"\n', '{"5\\"":"27\\" screen","b":"6\\""}'],
     ["a quote at the start of a cell", 'a,b\n"""x"" y",z\n', '{"a":"\\"x\\" y","b":"z"}'],

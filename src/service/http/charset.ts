@@ -7,9 +7,9 @@ import { HttpError } from "./headers.ts";
 /** Text in these character sets is stored as it comes. `file --mime` writes `binary`. */
 const UNCHANGED = /^(utf-?8|(us-)?ascii|binary)$/;
 const BYTE_ORDER_MARK = /^(efbbbf|fffe|feff)/;
-/** `TextDecoder` also accepts EUC-KR and Big5, but gives other letters for thousands of theirs. */
+/** `TextDecoder` also accepts EUC-KR, Big5 and Shift_JIS, but changes some of their characters. */
 const DECODED_RIGHTLY =
-  /^(utf-|iso-8859-|windows-|koi8-|ibm866|macintosh|x-mac-|gb|shift_jis|euc-jp|iso-2022-jp)/;
+  /^(utf-|iso-8859-|windows-|koi8-|ibm866|macintosh|x-mac-|gb|euc-jp|iso-2022-jp)/;
 
 export interface Charset {
   readonly decoder: Decoder;

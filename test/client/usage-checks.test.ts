@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { type Names, rejectUnknownOptions, UsageChecks } from "../../src/client/usage-checks.ts";
 import { createNode } from "../../src/embedding/create-node.ts";
 import { createTestCluster, type TestCluster } from "../../src/testing/index.ts";
-import { type Client, codecs, connect } from "../../src/index.ts";
+import { type Client, codecs, connect, GiveUp, RetryLater } from "../../src/index.ts";
 
 /** Plain JavaScript has no compiler that would refuse the options. */
 const js = (given: unknown) => given as never;
@@ -401,6 +401,8 @@ describe("An unknown option", () => {
       "createTestCluster()": () => createTestCluster(1, js({ odd: 1, seed: 1 })),
       "createNode()": () => createNode(odd),
       "connect()": () => connect(odd),
+      "new GiveUp()": () => new GiveUp("gone", odd),
+      "new RetryLater()": () => new RetryLater(1, odd),
     };
 
     for (const [name, call] of Object.entries(calls)) {
@@ -415,6 +417,14 @@ describe("An unknown option", () => {
 
     await expect(append).rejects.toThrow(refusal(`no option "${name}"`, "only once"));
     expect(await cluster.read()).toEqual([]);
+  });
+
+  it("is refused within a position", async () => {
+    const { client } = await start(true);
+    const [from, to] = [js({ timestamp: 0, odd: 1 }), js({ offset: 0, odd: 1 })];
+
+    expect(() => client.view().watch({ from })).toThrow('no option "from.odd"');
+    expect(() => client.tail({ to })).toThrow('no option "to.odd"');
   });
 
   it("is refused as a second position, but a record stands for its offset", async () => {

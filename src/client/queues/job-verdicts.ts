@@ -1,8 +1,10 @@
 // This file has the errors that a job handler throws to postpone its job or to give it up.
 import { invalid } from "../../common/errors.ts";
 import { MAX_JOB_DELAY_MS } from "../../common/limits.ts";
+import { isObjectLiteral } from "../../common/realms.ts";
 import type { JobOutcome } from "../../wire/messages/log-messages.ts";
 import { kindOf } from "../shown-values.ts";
+import { rejectUnknownOptions } from "../usage-checks.ts";
 import { thrownText } from "./thrown-text.ts";
 
 type Verdict = Pick<JobOutcome, "giveUp" | "retryAfterMs">;
@@ -24,6 +26,7 @@ export class RetryLater extends Error {
    */
   constructor(delayMs: number, options?: { readonly cause?: unknown }) {
     const retryAfterMs = checkedDelay(delayMs);
+    checkOptions("new RetryLater()", options);
     // The message omits the delay, because a queue stores only a limited number of distinct error
     // messages.
     super("put off by its handler", options);
@@ -38,6 +41,7 @@ export class GiveUp extends Error {
 
   /** @param reason a text, or the error that the handler has caught */
   constructor(reason: unknown = "the handler gave up", options?: { readonly cause?: unknown }) {
+    checkOptions("new GiveUp()", options);
     super(typeof reason === "string" ? reason : thrownText(reason), options);
     mark(this, { giveUp: true });
   }
@@ -58,6 +62,11 @@ export function verdictOf(value: unknown): Verdict | undefined {
     // Reading a property throws if the value is a revoked `Proxy`.
     return undefined;
   }
+}
+
+/** An error also fits the type of the options, and its other fields are no mistake. */
+function checkOptions(call: string, options: unknown): void {
+  if (isObjectLiteral(options)) rejectUnknownOptions(call, options, { cause: true });
 }
 
 function mark(error: Error, verdict: Verdict): void {

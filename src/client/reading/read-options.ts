@@ -5,7 +5,7 @@ import { otherUnitOf } from "../../common/time-units.ts";
 import { checkCodec } from "../producer/append-arguments.ts";
 import { kindOf, shownOption } from "../shown-values.ts";
 import { CALL_OPTIONS, type CallOptions, type ClientContext } from "../connection/calls.ts";
-import { type Names, onlyOneOf } from "../usage-checks.ts";
+import { type Names, onlyOneOf, rejectUnknownOptions } from "../usage-checks.ts";
 import type { Codec, LogRecord } from "../record.ts";
 
 /**
@@ -172,6 +172,7 @@ function offsetInTo(to: AtOffset): number {
   if (surplus !== undefined) {
     throw invalid(`to has both ${surplus} and offset`, "give only one, as in to: record.offset");
   }
+  rejectUnknownOptions("tail()", to, { offset: true }, "to.");
   count("to.offset", to.offset);
   return to.offset;
 }

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll } from "vitest";
 import type { Client, LogSettings } from "../../../src/index.ts";
 import { type RealCluster, startCluster } from "../../../src/testing/index.ts";
+import { STEADY_LEADER } from "../../support/steady-leader.ts";
 import { eventually } from "../../support/until.ts";
 
 export interface Line {
@@ -17,7 +18,7 @@ export function useTopics() {
   let topics = 0;
 
   beforeAll(async () => {
-    cluster = await startCluster(3);
+    cluster = await startCluster(3, { config: STEADY_LEADER });
     client = await cluster.connect();
   });
   afterAll(() => cluster.close());

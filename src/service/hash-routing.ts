@@ -2,6 +2,7 @@ import { SINCE_VERSION } from "../common/cluster-version.ts";
 import { invalid, LogError } from "../common/errors.ts";
 import { logSuffix } from "../common/log-hints.ts";
 import { isDefaultLog } from "../common/log-id.ts";
+import { partitionsOf, type TopicName } from "../common/partition-name.ts";
 import { sleep } from "../common/scope.ts";
 import { topicOf } from "../common/topics.ts";
 import { MOVE_A_TOPIC, strayText } from "../features/keys/stray-keys.ts";
@@ -45,9 +46,22 @@ export async function switchToHash(context: ServiceContext): Promise<void> {
 }
 
 /** Waits until partition 0 has settled its `key.routing`. Returns false if that takes too long. */
-export async function awaitKeyRouting({ clock, log, scheduler }: ServiceContext): Promise<boolean> {
+export function awaitKeyRouting(context: ServiceContext): Promise<boolean> {
+  return waitWhile(context, () => isUnsettled(context.log));
+}
+
+/** Waits a while until an extended topic serves keys again, so that the next call finds it so. */
+export async function awaitExtendedKeys(context: ServiceContext, topic: TopicName): Promise<void> {
+  const isExtending = (log: LogApi) => log.recoveredReplica?.keyRouting.isExtending === true;
+  await waitWhile(context, () => partitionsOf(context.node.logs(), topic).some(isExtending));
+}
+
+async function waitWhile(
+  { clock, scheduler }: ServiceContext,
+  isPending: () => boolean,
+): Promise<boolean> {
   const untilMs = clock.nowMs() + TIMEOUT_MS;
-  while (isUnsettled(log)) {
+  while (isPending()) {
     if (clock.nowMs() >= untilMs) return false;
     await sleep(scheduler, POLL_MS);
   }

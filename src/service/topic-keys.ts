@@ -2,6 +2,7 @@
 import { invalid, type LogError } from "../common/errors.ts";
 import { partitionName } from "../common/partition-name.ts";
 import { topicOf } from "../common/topics.ts";
+import { hasKeys, stillExtending } from "../features/keys/stray-keys.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
 import type { ServiceContext } from "./context.ts";
 import { partitionsOfTopic } from "./partitions-beside.ts";
@@ -13,8 +14,9 @@ export function hashPartitions(context: LogOnNode): number | undefined {
   const partitions = partitionsOfTopic(context);
   if (partitions === undefined) return undefined;
 
-  const settings = replicaWithSettings(context)?.settings.current();
-  return settings?.keyRouting === "hash" ? partitions : undefined;
+  const replica = replicaWithSettings(context);
+  const isHash = replica?.settings.current()?.keyRouting === "hash";
+  return isHash && !replica.keyRouting.isExtending ? partitions : undefined;
 }
 
 /**
@@ -33,10 +35,20 @@ export function unhashedKeys(context: LogOnNode): LogError | undefined {
   );
 }
 
-/** @throws LogError INVALID_ARGUMENT as {@link unhashedKeys} says */
+/** Works like {@link unhashedKeys} for an append, which may have no key. */
+export function unhashedBatch(context: LogOnNode, batch: Uint8Array): LogError | undefined {
+  const refusal = unhashedKeys(context);
+  return refusal && hasKeys(batch) ? refusal : undefined;
+}
+
+/**
+ * Checks a read of a key's value.
+ * @throws LogError INVALID_ARGUMENT as {@link unhashedKeys} says; UNAVAILABLE after an extension
+ */
 export function requireHashedKeys(context: LogOnNode): void {
   const refusal = unhashedKeys(context);
   if (refusal !== undefined) throw refusal;
+  if (replicaWithSettings(context)?.keyRouting.isExtending === true) throw stillExtending();
 }
 
 /** The partitions share their settings, so another one stands in for one that is not open here. */

@@ -12,7 +12,7 @@ import { type LogSettings, looksUpKeys } from "../../statemachine/settings.ts";
 import type { FeatureContext } from "../context.ts";
 import { KeyVerifier } from "./key-verifier.ts";
 import type { KeyRoutingApi } from "./keys-api.ts";
-import { MOVE_A_TOPIC, type StrayKey, strayIn, strayText } from "./stray-keys.ts";
+import { hasKeys, MOVE_A_TOPIC, stillExtending, type StrayKey, strayIn, strayText } from "./stray-keys.ts";
 import { TopicPartitions } from "./topic-partitions.ts";
 
 /** Applies the setting `key.routing` to the appends of one partition. */
@@ -40,6 +40,12 @@ export class KeyRouting implements Feature, KeyRoutingApi {
     return first !== undefined && this.#context.keysOf(first.id)?.keyRouting.stray !== undefined;
   }
 
+  get isExtending(): boolean {
+    const { keyPartitions = 1, keyRouting, keyVerification } = settingsInForce(this.#context);
+    if (keyRouting !== "hash") return false;
+    return keyVerification !== undefined || keyPartitions < this.#partitions.all.length;
+  }
+
   get wayOn(): string {
     if (settingsInForce(this.#context).keyRouting !== "any") return MOVE_A_TOPIC;
     const { topic } = partitionOf(this.#context.logRef.name);
@@ -65,11 +71,13 @@ export class KeyRouting implements Feature, KeyRoutingApi {
    * a verification, which needs to search only the records before that entry.
    */
   checkAppend({ payload }: CheckedBatch): LogError | undefined {
+    if (this.isExtending && hasKeys(payload)) return stillExtending();
+
     const applied = settingsInForce(this.#context);
     const settings = refusesStrays(applied) ? applied : this.#settings.proposed;
     if (settings === undefined || !refusesStrays(settings)) return undefined;
 
-    // After an extension, either this node's list of logs or the settings may be behind.
+    // After an extension, this node's list of logs may be behind the settings.
     const known = this.#partitions.all.length;
     const partitions = Math.max(known, settings.keyPartitions ?? 1);
     const found = strayIn(payload, this.#context.logRef.name, partitions);

@@ -73,6 +73,11 @@ export interface KeyRoutingApi {
    * for a topic with `auto` in which this node has found a stray key.
    */
   readonly isAny: boolean;
+  /**
+   * Whether the topic has `hash`, but was extended and is not verified again yet. An append may have
+   * raced with the extension, so no key is read or written meanwhile.
+   */
+  readonly isExtending: boolean;
   /** Tells a caller that {@link isAny} has refused how the topic gets one home for each key. */
   readonly wayOn: string;
   /** In partition 0, the stray key that this node has found in its last search of the topic. */

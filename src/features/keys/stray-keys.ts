@@ -1,4 +1,5 @@
 // A key is stray if it is in another partition than that of its hash.
+import { LogError } from "../../common/errors.ts";
 import { payloadOf } from "../../common/frame.ts";
 import { exactName, partitionName, partitionOf } from "../../common/partition-name.ts";
 import { partitionForKey } from "../../common/partitioner.ts";
@@ -52,6 +53,16 @@ export function strayInRun(
     if (stray !== undefined) return { ...stray, offset: baseOffset + stray.offset };
   }
   return undefined;
+}
+
+export function hasKeys(batch: Uint8Array): boolean {
+  return splitBatch(batch).some(({ key }) => key !== undefined);
+}
+
+export function stillExtending(): LogError {
+  return new LogError("UNAVAILABLE", "the topic was extended, and its keys are being verified", {
+    hint: "try again",
+  });
 }
 
 /** Continues a sentence whose subject is the record. */

@@ -37,4 +37,5 @@ export const upgrade = defineCommand({
 
 const ANY_ROUTING =
   "balsa: a Kafka client has created them, or a key is not in the partition of its hash; so " +
-  "Balsa's calls by key must name a partition (docs/reference/keys-and-values.md#keys-in-a-topic)";
+  "Balsa's calls by key must name a partition, and the tombstones of clients up to 0.13.0 may " +
+  "miss their keys (docs/reference/keys-and-values.md#keys-in-a-topic)";

@@ -12,6 +12,7 @@ import type {
   WorkerSession,
   WorkerStream,
 } from "../features/queues/queues-api.ts";
+import type { CheckedBatch } from "../replica/appends/append-api.ts";
 import { accept, type ServerDuplex } from "../wire/call-network.ts";
 import type {
   Job,
@@ -28,6 +29,7 @@ import { DEFAULT_READ_BYTES, type ServiceContext } from "./context.ts";
 import { denied } from "./logs.ts";
 import { firstPartitionOf, readableSource } from "./queues.ts";
 import type { ReaderShare } from "./reader-budget.ts";
+import { unhashedBatch } from "./topic-keys.ts";
 import { checkedLogId, inRange, outcomeOf, workerOptionsOf } from "./work-options.ts";
 
 /** The memory counted for a message, and for each id in it. */
@@ -61,6 +63,7 @@ class WorkStream implements WorkerStream {
   /** The messages that arrive while the worker joins. Undefined before and after that. */
   #early: WorkRequest[] | undefined;
   #hasSource = false;
+  #forTopic = false;
   #deadLettersId: LogId | undefined;
   /** The next message, which is sent when the queue has said all that it has to say for now. */
   #next: NextMessage | undefined;
@@ -157,6 +160,7 @@ class WorkStream implements WorkerStream {
     const { log } = this.#context;
     const sourceId = checkedLogId("source_id", join.sourceId) ?? log.id;
     this.#hasSource = sourceId !== log.id;
+    this.#forTopic = join.forTopic === true;
     const options = workerOptionsOf(join, sourceId);
     this.#deadLettersId = options.deadLetters;
 
@@ -231,10 +235,18 @@ class WorkStream implements WorkerStream {
     const { log } = this.#context;
     const { rights = ALL_RIGHTS } = this.#call;
     if (!grants(rights, "append", log.name)) throw denied("append", log.name);
-    // A round appends the results of many jobs together, so it could not refuse those of one.
-    const refusal = log.recoveredReplica?.checkAppend({ payload: outcome.results.payload, rights });
-    if (refusal !== undefined) throw refusal;
-    return outcome;
+    const batch = { payload: outcome.results.payload, rights };
+    return { ...outcome, admit: () => this.#admit(batch) };
+  }
+
+  /** A refusal ends the stream, but only after the round that has asked. */
+  #admit(batch: CheckedBatch): boolean {
+    const { log, scheduler } = this.#context;
+    const refusal =
+      (this.#forTopic ? unhashedBatch(this.#context, batch.payload) : undefined) ??
+      log.recoveredReplica?.checkAppend(batch);
+    if (refusal !== undefined) scheduler.defer(() => this.end(refusal));
+    return refusal === undefined;
   }
 
   /** Returns the worker's log of dead letters, if this node knows it to be compacted. */

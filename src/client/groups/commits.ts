@@ -126,7 +126,8 @@ export class Commits<V> {
       }
 
       const delay = { runAtMs, isRelative: options.delayMs !== undefined };
-      const results = { batch, recordCount, expect };
+      const forTopic = partition.own.binding.meansTopic || undefined;
+      const results = { batch, recordCount, expect, forTopic };
       const ack = await this.#send(period, span.next, results, delay, scope.signal);
       const { duplicate, index, offset, term } = ack;
       const first = { partition: binding.partition, offset, term, index, duplicate };

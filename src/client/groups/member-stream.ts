@@ -21,6 +21,8 @@ export interface Results {
   readonly batch: Uint8Array;
   readonly recordCount: number;
   readonly expect: AppendExpectation | undefined;
+  /** Set if the program has named the whole topic for its results. */
+  readonly forTopic: true | undefined;
 }
 
 export type CommitDetails = Pick<JoinGroupRequest, "mayGoBack" | "passedFrom">;
@@ -105,12 +107,13 @@ export class MemberStream {
 
   /** Appends the batch and moves the group to `next`, both in one entry of the log. */
   async append(results: Results, next: number, signal: AbortSignal): Promise<ResultAck> {
-    const { batch, expect, recordCount } = results;
+    const { batch, expect, forTopic, recordCount } = results;
     let streamed: ResultAck | LogError | undefined;
     this.#appends++;
     try {
       // A false condition is an ordinary outcome, which must not cost two attempts.
-      const stream = expect === undefined && !signal.aborted ? this.#resultStream() : undefined;
+      const mayStream = expect === undefined && !signal.aborted;
+      const stream = mayStream ? this.#resultStream(forTopic) : undefined;
       if (stream) streamed = await stream.append({ batch, recordCount, sequence: next }, signal);
 
       // A failed append is repeated as a call, because only a call has the complete error. The
@@ -130,22 +133,23 @@ export class MemberStream {
   }
 
   /** Returns the stream for appends. It is opened when one append closely follows another. */
-  #resultStream(): ResultStream | undefined {
+  #resultStream(forTopic: Results["forTopic"]): ResultStream | undefined {
     if (this.#results?.isOver === false) return this.#results;
     if (!this.#isBusy || this.#life.signal.aborted) return undefined;
     const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
-    this.#results = ResultStream.open(this.#context, this.#channel, { producerId, producerEpoch });
+    const open = { producerId, producerEpoch, forTopic };
+    this.#results = ResultStream.open(this.#context, this.#channel, open);
     return this.#results;
   }
 
   async #callAppend(
-    { batch, recordCount, expect }: Results,
+    { batch, recordCount, expect, forTopic }: Results,
     next: number,
     signal: AbortSignal,
   ): Promise<ResultAck> {
     const { producerEpoch = 0, producerId = 0 } = this.#opened ?? {};
     const stamp = { producerId, producerEpoch, producerSequence: next };
-    const request = { batch, recordCount, ...stamp, ...wireCondition(expect) };
+    const request = { batch, recordCount, forTopic, ...stamp, ...wireCondition(expect) };
 
     // A lost leader may never answer, so the call ends with the stream.
     using scope = new Scope().follow(signal).follow(this.#life.signal);

@@ -216,6 +216,7 @@ export class TopicWorker<V> {
       sourceId: await sourceIdOf(source),
       wholeTopic: source.binding.wholeTopic,
       firstPartition,
+      forTopic: own.binding.meansTopic || undefined,
       byKey: queueOptions.order === "key",
       window: queueOptions.window ?? 0,
       firstOffset,

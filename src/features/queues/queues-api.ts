@@ -150,6 +150,11 @@ export interface ReportedOutcome {
   readonly id: JobId;
   readonly error: string | undefined;
   readonly results: Pick<AppendBatch, "payload" | "recordCount"> | undefined;
+  /**
+   * Returns whether the log takes the results. A round asks right before it appends them, because
+   * the settings may have changed since they arrived.
+   */
+  readonly admit?: (() => boolean) | undefined;
   /** The offset at which the worker has written this job to the dead-letter log, if it has. */
   readonly letterOffset?: number | undefined;
   /** The partition that has the letter, if that is not the worker's dead-letter log itself. */

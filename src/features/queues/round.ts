@@ -135,6 +135,7 @@ class RoundPlanner {
       }
 
       if (this.#outcomeBytes >= this.#input.roundBytes) return false;
+      if (outcome.admit?.() === false) continue;
       this.#outcomeBytes += bytesOf(outcome);
       this.#record(outcome, job, worker);
     }

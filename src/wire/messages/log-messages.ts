@@ -87,6 +87,8 @@ export interface AppendRequest {
   readonly expectLastKeyOffset?: number | undefined;
   /** Append only if the first record's key has no record, or is deleted. */
   readonly expectNoKey?: boolean | undefined;
+  /** This has the same meaning as in GetRequest. It concerns a batch that has a key. */
+  readonly forTopic?: boolean | undefined;
 }
 
 export interface AppendResponse {
@@ -616,6 +618,8 @@ export interface JoinQueue {
    * Set by a worker that reads a whole topic, on the streams for the partitions after the first.
    */
   readonly firstPartition?: WireFirstPartition | null | undefined;
+  /** This has the same meaning as in GetRequest. It concerns the results that have a key. */
+  readonly forTopic?: boolean | undefined;
 }
 
 /** The partitions also take turns in the starts that the queue's rate limit allows. */

@@ -60,6 +60,27 @@ describe("A result whose key belongs in another partition", () => {
   });
 });
 
+describe("If a key of the results' topic may be in any partition", () => {
+  it.each(["group", "queue"] as const)("a %s must name the partition", async (kind) => {
+    await using setting = await start(3);
+    const { client, cluster, results } = setting;
+    await results.admin.changeSettings({ keyIndex: true, keyRouting: "any" });
+    const work = (log: Log, handler: (order: Order) => object[], name: string) =>
+      log[kind](name, { source: "orders", codec }).work(handler as typeof sameKey);
+
+    let outcome: unknown;
+    work(results, ({ key }) => [{ key, value: null }], "deletes").catch((e) => (outcome = e));
+    await cluster.sleep(3000);
+    expect(await recordsIn(results)).toEqual([]);
+    expect(outcome).toMatchObject({ message: expect.stringMatching(/may be in any partition/) });
+
+    void work(client.log("bills@0"), sameKey, "named");
+    void work(results, noKey, "without-keys");
+    await cluster.sleep(3000);
+    expect(await recordsIn(results)).toHaveLength(2 * ORDERS.length);
+  });
+});
+
 describe("A group and a queue store", () => {
   it.each([
     ["the keys of the source in as many partitions", 3, "bills", sameKey],

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
 import { codecs } from "../../../src/index.ts";
 import { PRODUCE } from "../../../src/kafka/protocol/data.ts";
@@ -91,6 +91,8 @@ describe("A topic with key.routing=hash", () => {
       cluster.result(client.logs.extend("orders", partitions, { confirmMovedKeys: true }));
     await create("orders", COMPACTED, 1);
 
+    // An idle log does its periodic work less often.
+    await cluster.simulation.runFor(5000);
     await extend(4);
     for (const at of [0, 1, 2, 3]) expect(await offer("orders", at, keyOf(at, 4))).toBe("written");
     expect(await offer("orders", 0, keyOf(3, 4))).toBe("INVALID_ARGUMENT");
@@ -103,7 +105,7 @@ describe("A topic with key.routing=hash", () => {
   });
 
   it("gets key.routing=any if an append has raced with its extension", async () => {
-    const { cluster, copiesOf, create, idOf, offer, routingOf } = await startRouted();
+    const { client, cluster, copiesOf, create, idOf, offer, routingOf } = await startRouted();
     await create("orders", COMPACTED, 1);
     await offer("orders", 0, keyOf(2));
 
@@ -112,6 +114,13 @@ describe("A topic with key.routing=hash", () => {
     const { catalogue } = await cluster.leader();
     await cluster.result(catalogue.extend(idOf("orders", 0), settings, { partitions: 3 }));
 
+    // No call may take the key for missing meanwhile.
+    const [view, key] = [client.log("orders").view({ codec: codecs.text }), keyOf(2)];
+    const calls = [view.get(key), view.del(key), view.put(key, "v", { ifOffset: null })];
+    const reason = { message: expect.stringContaining("may be in any partition") };
+    expect(await cluster.result(Promise.allSettled(calls))).toMatchObject(
+      calls.map(() => ({ status: "rejected", reason })),
+    );
     await cluster.until("it is any", () => routingOf("orders").join() === "any");
   });
 });
@@ -233,6 +242,31 @@ describe("The switch to key.routing=hash", () => {
 
     expect(answer).toMatchObject({ code: "UNAVAILABLE", outcome: "failed" });
     await cluster.result(begun);
+  });
+
+  it("refuses a job's stray result that has arrived before it, and is not stored yet", async () => {
+    const { client, cluster, create, idOf } = await startRouted();
+    await create("orders", { ...COMPACTED, ...ANY });
+    const leader = await cluster.leaderOf(idOf("orders", 0));
+    const { queues, settings } = leader.replica();
+
+    const join = queues.join.bind(queues);
+    vi.spyOn(queues, "join").mockImplementation(async (...args) => {
+      const session = await join(...args);
+      const heard: typeof session.heard = (outcomes, stops) => {
+        if (outcomes.length > 0) void settings.change({ keyPartitions: 3, keyVerification: 1 });
+        session.heard(outcomes, stops);
+      };
+      return { ...session, heard };
+    });
+
+    await cluster.result(client.producer().append("job"));
+    const queue = client.log("orders@0").queue("q", { codec: codecs.text, source: "default" });
+    const options = { onNotice: () => undefined };
+    void queue.work(() => [{ key: keyOf(2), value: "v" }], options).catch(() => undefined);
+    await cluster.simulation.runFor(3000);
+
+    expect(await cluster.recordsIn(leader)).toEqual([]);
   });
 });
 

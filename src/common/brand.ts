@@ -5,9 +5,6 @@ declare const brand: unique symbol;
 /** A number or a string that the compiler does not accept in place of another kind. */
 export type Brand<T, Name extends string> = T & { readonly [brand]: Name };
 
-/** A plain value, but no branded one. */
-export type Unbranded<T> = T & { readonly [brand]?: never };
-
 /** Raft's term: 0 before the first election. */
 export type Term = Brand<number, "Term">;
 /** Position of an entry in the Raft log: 1, 2, 3 …; 0 means "before the first entry". */

@@ -1,7 +1,10 @@
-import type { Brand, Unbranded } from "./brand.ts";
+import type { Brand } from "./brand.ts";
 import { invalid, type LogError } from "./errors.ts";
 
-/** The name of a topic, such as `orders`. It means all partitions. */
+/**
+ * The name of a topic, such as `orders`. It means all partitions. `checkTopicName` makes one of what
+ * a user has given, and `topicOf` of the name of a partition.
+ */
 export type TopicName = Brand<string, "TopicName">;
 
 /**
@@ -9,9 +12,6 @@ export type TopicName = Brand<string, "TopicName">;
  * other partition. So an extension changes the name of partition 0.
  */
 export type PartitionName = Brand<string, "PartitionName">;
-
-/** A topic's name that nobody has checked. It may be any string but a {@link PartitionName}. */
-export type GivenTopic = Unbranded<string> | TopicName;
 
 /** Identifies one partition of a topic. For example, `orders@2` is partition 2 of `orders`. */
 export interface PartitionRef {
@@ -24,7 +24,7 @@ const SEPARATOR = "@";
 
 /** @param partitions how many the topic has. Without it, the name has a number in any case. */
 export function partitionName(
-  topic: GivenTopic,
+  topic: TopicName,
   partition: number,
   partitions?: number,
 ): PartitionName {
@@ -65,7 +65,7 @@ export function coversLog(given: string, log: string): boolean {
 /** Returns the logs of a topic, in the order of their partitions. */
 export function partitionsOf<Log extends { readonly name: string }>(
   logs: readonly Log[],
-  topic: GivenTopic,
+  topic: TopicName,
 ): Log[] {
   const prefix = `${topic}${SEPARATOR}`;
   return logs
@@ -86,7 +86,7 @@ export function withSiblings(
 
 /** Returns the error for a call that names a topic, although it concerns one partition. */
 export function needsPartition(
-  topic: GivenTopic,
+  topic: TopicName,
   partitions: number,
   why = "an offset belongs to one",
 ): LogError {

@@ -3,7 +3,7 @@
 // was extended. docs/internals/wire.md#named-producers-on-a-topic has the whole protocol.
 import { LogError } from "./errors.ts";
 import { logSuffix, nameInCommand } from "./log-hints.ts";
-import { partitionName } from "./partition-name.ts";
+import { partitionName, type TopicName } from "./partition-name.ts";
 import { partitionForKey } from "./partitioner.ts";
 
 /** From this sequence on, the records are hashed over this many partitions. */
@@ -64,7 +64,7 @@ export function partitionForSequence(
  * @throws LogError SEQUENCE_CONFLICT if a new partition has other records under the name
  */
 export function progressOver(
-  topic: string,
+  topic: TopicName,
   name: string,
   progress: TopicProgress,
   ends: readonly number[],
@@ -117,7 +117,7 @@ function isAtLeast(value: unknown, least: number): value is number {
   return Number.isSafeInteger(value) && (value as number) >= least;
 }
 
-function usedAlone(topic: string, name: string, partition: number): LogError {
+function usedAlone(topic: TopicName, name: string, partition: number): LogError {
   const log = partitionName(topic, partition);
   return new LogError("SEQUENCE_CONFLICT", `"${name}" has appended to ${log} alone before`, {
     hint:

@@ -2,12 +2,7 @@
 // there are. Only the code that reads or writes these formats needs this file.
 import type { Brand } from "./brand.ts";
 import { isLogName } from "./log-id.ts";
-import {
-  namesOnePartition,
-  type PartitionName,
-  partitionName,
-  partitionOf,
-} from "./partition-name.ts";
+import { exactName, namesOnePartition, type PartitionName, partitionOf } from "./partition-name.ts";
 
 /** The name of a partition in files and messages: `orders` for `orders@0`. */
 export type StoredName = Brand<string, "StoredName">;
@@ -45,5 +40,5 @@ export function nameDecoder(
 ): (name: string) => PartitionName {
   const numbered = logs.filter(({ name }) => namesOnePartition(name));
   const split = new Set<string>(numbered.map(({ name }) => partitionOf(name).topic));
-  return (name) => (split.has(name) ? partitionName(name, 0) : (name as PartitionName));
+  return (name) => (split.has(name) ? exactName(name) : (name as PartitionName));
 }

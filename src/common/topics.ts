@@ -2,7 +2,7 @@
 import { SINCE_VERSION } from "./cluster-version.ts";
 import { MAX_EARLY_LOGS } from "./limits.ts";
 import { isEarlyLogName, type NamedLog, sequenceOf } from "./log-id.ts";
-import { type GivenTopic, partitionOf, partitionsOf, type TopicName } from "./partition-name.ts";
+import { partitionOf, partitionsOf, type TopicName } from "./partition-name.ts";
 
 export type NonEmptyArray<T> = readonly [T, ...T[]];
 
@@ -66,7 +66,7 @@ export function topicsOverTime<Log extends NamedLog>(
 }
 
 /** Says what an extension does to the keys of a topic. */
-export function movedKeysText(topic: GivenTopic): string {
+export function movedKeysText(topic: TopicName): string {
   return (
     `most keys of ${topic} would get another partition, but their records stay where they are; ` +
     "so a key's new records can overtake its old ones, and compaction can keep an old value"

@@ -1,4 +1,5 @@
 import { Offset } from "../common/brand.ts";
+import type { TopicName } from "../common/partition-name.ts";
 import { deletes } from "../node/settings-api.ts";
 import { administer, RequestScope } from "./admin-requests.ts";
 import type { Handler, KafkaCall, KafkaContext } from "./context.ts";
@@ -25,7 +26,7 @@ export const deleteRecords: Handler<typeof DELETE_RECORDS> = async (context, req
 
 async function trim(
   context: KafkaContext,
-  topic: string,
+  topic: TopicName,
   { index, offset }: { readonly index: number; readonly offset: number },
   call: KafkaCall,
   { signal }: RequestScope,

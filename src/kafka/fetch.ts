@@ -1,7 +1,7 @@
 import type { Offset } from "../common/brand.ts";
 import { LogError } from "../common/errors.ts";
 import { payloadOf } from "../common/frame.ts";
-import { partitionName } from "../common/partition-name.ts";
+import { partitionName, type TopicName } from "../common/partition-name.ts";
 import type { ReadAnswer } from "../replica/reads/read-api.ts";
 import { DEFAULT_READ_BYTES, MAX_READ_BYTES, type ServiceContext } from "../service/context.ts";
 import { iterateFrames } from "../wire/records/frame-records.ts";
@@ -95,7 +95,7 @@ class PartitionFetch {
   readonly timesLeftOut: number;
   readonly #context: KafkaContext;
   readonly #call: KafkaCall;
-  readonly #topic: string;
+  readonly #topic: TopicName;
   readonly #name: string;
   readonly #asked: FetchPartition;
   readonly #batches: Buffer[] = [];
@@ -106,7 +106,7 @@ class PartitionFetch {
   #error: KafkaCode = "NONE";
   #message: string | undefined;
 
-  constructor(context: KafkaContext, call: KafkaCall, topic: string, asked: FetchPartition) {
+  constructor(context: KafkaContext, call: KafkaCall, topic: TopicName, asked: FetchPartition) {
     this.#context = context;
     this.#call = call;
     this.#topic = topic;

@@ -3,7 +3,7 @@ import { LogError } from "../common/errors.ts";
 import { MAX_LOG_NAME_LENGTH } from "../common/limits.ts";
 import { unconfirmedLog, unknownLog } from "../common/log-errors.ts";
 import { DEFAULT_LOG, isTopicName } from "../common/log-id.ts";
-import { isSamePartition, partitionName } from "../common/partition-name.ts";
+import { isSamePartition, partitionName, type TopicName } from "../common/partition-name.ts";
 import { grants, type RightKind } from "../common/rights.ts";
 import { leaderIn, type LogApi } from "../node/node-api.ts";
 import type { ServiceContext } from "../service/context.ts";
@@ -16,7 +16,11 @@ import { KafkaError } from "./errors.ts";
 const ELECTION_WAIT_MS = 2000;
 
 /** @throws unless `topic` is a valid name, and the caller has the permission `need` for it */
-export function checkTopic(topic: string, need: RightKind | "any", call: KafkaCall): void {
+export function checkTopic(
+  topic: string,
+  need: RightKind | "any",
+  call: KafkaCall,
+): asserts topic is TopicName {
   if (!isTopicName(topic)) {
     throw new KafkaError(
       "INVALID_TOPIC_EXCEPTION",
@@ -143,21 +147,26 @@ export interface ByTopic<Partition> {
   readonly partitions: readonly Partition[];
 }
 
+/** Kafka's messages name only topics. {@link checkTopic} refuses any other name before its use. */
+export function askedTopic(name: string): TopicName {
+  return name as TopicName;
+}
+
 /** Maps the partitions of a message, and keeps them in their topics. */
 export function mapPartitions<From, To>(
   topics: readonly ByTopic<From>[],
-  map: (partition: From, topic: string) => To,
+  map: (partition: From, topic: TopicName) => To,
 ): ByTopic<To>[] {
   return topics.map(({ name, partitions }) => ({
     name,
-    partitions: partitions.map((partition) => map(partition, name)),
+    partitions: partitions.map((partition) => map(partition, askedTopic(name))),
   }));
 }
 
 /** Answers all partitions of a request at the same time. */
 export function answerPartitions<From, To>(
   topics: readonly ByTopic<From>[],
-  answer: (partition: From, topic: string) => Promise<To>,
+  answer: (partition: From, topic: TopicName) => Promise<To>,
 ): Promise<ByTopic<To>[]> {
   const answers = mapPartitions(topics, answer).map(async ({ name, partitions }) => ({
     name,

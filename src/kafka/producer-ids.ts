@@ -8,6 +8,7 @@
  * Both counters wrap, so a producer of exactly the wrong age is taken for a new one.
  */
 import { KAFKA_PRODUCER_IDLE_MS } from "../common/limits.ts";
+import type { TopicName } from "../common/partition-name.ts";
 import { randomInteger } from "../common/platform.ts";
 import type { LogApi } from "../node/node-api.ts";
 import { confirmedLogs } from "../service/confirmation.ts";
@@ -41,7 +42,7 @@ export async function newProducerId(context: KafkaContext): Promise<number> {
  */
 export async function mayBeForgotten(
   { clock, node }: KafkaContext,
-  topic: string,
+  topic: TopicName,
   log: LogApi,
   producerId: number,
 ): Promise<boolean> {

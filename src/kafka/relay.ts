@@ -3,6 +3,7 @@
  * (docs/decisions/0028-one-node-serves-kafkajs.md). `relayed-connection.ts` is the other half.
  */
 import { LogError, withoutHint } from "../common/errors.ts";
+import type { TopicName } from "../common/partition-name.ts";
 import type { Scheduler } from "../common/platform.ts";
 import type { Channel, ClientStream } from "../wire/call-network.ts";
 import type { WireKafkaBytes } from "../wire/messages/log-messages.ts";
@@ -56,7 +57,7 @@ export class Relay {
   /** Resolves with the leader's answer. @throws LogError with an unknown outcome */
   async send(
     leader: string,
-    topic: string,
+    topic: TopicName,
     partition: { readonly index: number; readonly records: Uint8Array | null },
   ): Promise<BatchAnswer> {
     // The leader must answer even if the client wants no answer.

@@ -3,10 +3,10 @@ import { brokerIdOf } from "../common/broker-id.ts";
 import { LogError } from "../common/errors.ts";
 import { MAX_LOGS } from "../common/limits.ts";
 import { unknownLog } from "../common/log-errors.ts";
-import { DEFAULT_LOG, type LogId, type LogRef } from "../common/log-id.ts";
-import { partitionOf, partitionsOf } from "../common/partition-name.ts";
+import { checkTopicName, DEFAULT_LOG, type LogId, type LogRef } from "../common/log-id.ts";
+import { partitionOf, partitionsOf, type TopicName } from "../common/partition-name.ts";
 import { grants } from "../common/rights.ts";
-import { topicOf } from "../common/topics.ts";
+import { logsOfTopic, topicOf } from "../common/topics.ts";
 import type { LogSettings } from "../node/settings-api.ts";
 import { createNamedLog, deleteLog, extendLog } from "../service/logs.ts";
 import { requestOf } from "../service/settings.ts";
@@ -268,7 +268,7 @@ async function extend(
 ): Promise<void> {
   const isForwarded = !onlyChecks && forwardsToController(context);
   const voters = await currentVoters(context, isForwarded);
-  const logs = await confirmedPartitions(context, name);
+  const logs = await confirmedPartitions(context, checkTopicName(name));
 
   const added = partitions - logs.length;
   // Some clients send an empty list where they mean null.
@@ -297,14 +297,14 @@ async function extend(
     const listed = await (isRefused
       ? catalogue.list("linearizable")
       : catalogue.list("local").catch(() => []));
-    const now = partitionsOf([DEFAULT_LOG, ...listed], name);
+    const now = logsOfTopic([DEFAULT_LOG, ...listed], logs[0].name);
     refusedAs(context, partitions > now.length ? "POLICY_VIOLATION" : "INVALID_PARTITIONS")(thrown);
   }
 }
 
 async function confirmedPartitions(
   { node }: KafkaContext,
-  topic: string,
+  topic: TopicName,
 ): Promise<readonly [LogRef, ...LogRef[]]> {
   const logs = [DEFAULT_LOG, ...(await node.catalogue.list("linearizable"))];
   const [first, ...further] = partitionsOf(logs, topic);
@@ -319,7 +319,7 @@ export const deleteTopics: Handler<typeof DELETE_TOPICS> = async (context, reque
 
   const remove = async (name: string, known?: LogId) => {
     const change = async () => {
-      const id = known ?? (await confirmedPartitions(context, name))[0].id;
+      const id = known ?? (await confirmedPartitions(context, checkTopicName(name)))[0].id;
       if (forwardsToController(context)) {
         await askController(context, scope, (channel, signal) =>
           channel.unary("DeleteLog", { id }, signal, true),

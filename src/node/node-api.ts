@@ -2,7 +2,7 @@ import type { NodeId } from "../common/brand.ts";
 import type { LogId, LogRef, NamedLog } from "../common/log-id.ts";
 import type { NodeLimits } from "../common/node-limits.ts";
 import type { Pace } from "../common/pace.ts";
-import type { PartitionName } from "../common/partition-name.ts";
+import type { PartitionName, TopicName } from "../common/partition-name.ts";
 import type { Problem } from "../common/problems.ts";
 import type { TraceEvent } from "../common/trace.ts";
 import type { ReplicaApi } from "../features/replica-api.ts";
@@ -172,7 +172,7 @@ export interface KnownDeletions {
    * Returns how many topics were deleted after `topic`, or infinity if no deletion of `topic` is
    * known.
    */
-  since(topic: string): number;
+  since(topic: TopicName): number;
 }
 
 /** Takes the files of restored and copied logs. All promises reject with LogError only. */

@@ -2,6 +2,7 @@ import { gunzipSync } from "node:zlib";
 import { describe, expect, it, vi } from "vitest";
 import { Offset } from "../../src/common/brand.ts";
 import { partitionName } from "../../src/common/partition-name.ts";
+import { topicOf } from "../../src/common/topics.ts";
 import { EARLIEST, FETCH, LATEST, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { openBatch, readBatches, writeBatches } from "../../src/kafka/records/batches.ts";
 import { NULL_HEADER_VALUE } from "../../src/wire/records/record-batch.ts";
@@ -164,7 +165,7 @@ describe("A request for several partitions", () => {
 
     const leaders: string[] = [];
     for (const index of indexes) {
-      leaders.push(await cluster.kafka.leaderOf(partitionName("orders", index)));
+      leaders.push(await cluster.kafka.leaderOf(partitionName(topicOf("orders"), index)));
     }
 
     const caller = cluster.kafka.connect(leaders[0] ?? "");

@@ -13,6 +13,7 @@ import { decodeRecordBatch, encodeRecordBatch } from "../../src/wire/records/rec
 import { DEFAULT_LOG, type NamedLog } from "../../src/common/log-id.ts";
 import { type Membership, membersOf } from "../../src/common/membership.ts";
 import { partitionsOf } from "../../src/common/partition-name.ts";
+import { topicOf } from "../../src/common/topics.ts";
 import type { TraceEvent } from "../../src/common/trace.ts";
 import { aesCipher } from "../../src/storage/encryption/aes-gcm.ts";
 import type { RemoteStore } from "../../src/storage/remote/remote-store.ts";
@@ -348,7 +349,7 @@ export class SmallCluster {
   async topic(name: string, records: readonly number[], settings: Partial<LogSettings> = {}) {
     const { catalogue } = await this.leader();
     await this.result(catalogue.create(name, settings, { partitions: records.length }));
-    const logs = partitionsOf(await this.logs(), name);
+    const logs = partitionsOf(await this.logs(), topicOf(name));
     for (const [at, log] of logs.entries()) await this.on(log).fill(records[at] ?? 0);
     return logs as [NamedLog, NamedLog, ...NamedLog[]];
   }

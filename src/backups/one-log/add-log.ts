@@ -5,7 +5,7 @@ import { atMember, callMember } from "../../client/admin/member-calls.ts";
 import { askNode } from "../../client/connection/ask-node.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, type LogId, type LogRef } from "../../common/log-id.ts";
-import { partitionName, partitionsOf } from "../../common/partition-name.ts";
+import { partitionName, partitionsOf, type TopicName } from "../../common/partition-name.ts";
 import type { BackupPlace } from "../../storage/backup/restore-log.ts";
 import type { Channel } from "../../wire/call-network.ts";
 import type {
@@ -41,7 +41,7 @@ export interface Progress {
 export interface AddOptions {
   readonly cluster: TargetCluster;
   /** The name of the new log. */
-  readonly name: string;
+  readonly name: TopicName;
   /** If true, retention is turned off in the new log. */
   readonly keepAll?: boolean | undefined;
   /** If true, the new log has none of the groups and queues that the original stores. */
@@ -189,7 +189,7 @@ export async function addLog(options: AddOptions, original: Original): Promise<A
 /** Returns the partitions of a log as they are now, with what its plan says is missing. */
 export async function presentPartitions(
   cluster: TargetCluster,
-  name: string,
+  name: TopicName,
   planned: readonly AddedPartition[] = [],
 ): Promise<readonly AddedPartition[]> {
   const present: AddedPartition[] = [];
@@ -224,7 +224,7 @@ interface NewPartition extends PlannedLog {
   readonly formerName: string;
 }
 
-function renamed([first, ...others]: RestorePlan["logs"], name: string) {
+function renamed([first, ...others]: RestorePlan["logs"], name: TopicName) {
   const rename = (log: PlannedLog, at: number): NewPartition => {
     const { cipherId = log.id, name: formerName } = log;
     const own = partitionName(name, at, others.length + 1);

@@ -2,7 +2,7 @@
 // rescued topic keeps all its partitions.
 import { MAX_EARLY_LOG_NAME_LENGTH } from "../../common/limits.ts";
 import { type LogId, type NamedLog, sequenceOf } from "../../common/log-id.ts";
-import { partitionName, partitionOf } from "../../common/partition-name.ts";
+import { partitionName, partitionOf, type TopicName } from "../../common/partition-name.ts";
 import { byCreation, topicOf, topicsOverTime } from "../../common/topics.ts";
 import type { EmptiedLog, KeptLog, LeftOutLog, NamedPlan } from "./named-copies.ts";
 
@@ -60,8 +60,8 @@ function isKept(log: KeptLog | LeftOutLog): log is KeptLog {
  * topics exist if the entry that deleted the older one was lost. The newer topic keeps the name,
  * because clients expect it there.
  */
-function nameOfOlder({ id, name }: NamedLog): string {
-  return `${topicOf(name).slice(0, MAX_EARLY_LOG_NAME_LENGTH - id.length - 1)}.${id}`;
+function nameOfOlder({ id, name }: NamedLog): TopicName {
+  return topicOf(`${topicOf(name).slice(0, MAX_EARLY_LOG_NAME_LENGTH - id.length - 1)}.${id}`);
 }
 
 /**

@@ -3,7 +3,7 @@
 import { withLogFlag } from "../../common/log-hints.ts";
 import { logsOfTopic, namesText, topicOf } from "../../common/topics.ts";
 import type { DeletingSetting } from "../../common/log-settings.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import { partitionOf, type TopicName } from "../../common/partition-name.ts";
 import type { Control } from "../../statemachine/control.ts";
 import {
   areSameSettings,
@@ -52,7 +52,7 @@ export function settingsWarnings(kept: readonly Partition[]): readonly string[] 
   });
 }
 
-export function differentSettingsWarning(topic: string): string {
+export function differentSettingsWarning(topic: TopicName): string {
   return (
     `the partitions of ${topic} differ in their settings, so the topic keeps every record that ` +
     withLogFlag("one of them would keep; check them with `balsa config get`", topic)

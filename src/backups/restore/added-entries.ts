@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 import { type NodeId, Offset } from "../../common/brand.ts";
 import { sizeText } from "../../common/text/event-text.ts";
 import { logSuffix } from "../../common/log-hints.ts";
-import { cipherOf, type LogId, sequenceOf } from "../../common/log-id.ts";
+import { checkTopicName, cipherOf, type LogId, sequenceOf } from "../../common/log-id.ts";
 import { partitionName } from "../../common/partition-name.ts";
 import { byCreation, logsOfTopic, topicOf } from "../../common/topics.ts";
 import type { CatalogueControl, LogDescriptor } from "../../statemachine/catalogue.ts";
@@ -75,7 +75,7 @@ export function catalogueChanges(
   // group or queue that reads it would wait for ever, so such a source is created and deleted.
   const sources = logs.flatMap(sourcesOf);
   const unknown = [...new Set(sources)].filter((id) => isGone(id) && sequenceOf(id) > created);
-  const name = partitionName("deleted", 0, 1);
+  const name = partitionName(checkTopicName("deleted"), 0, 1);
   const placeholder = { name, voters, preferred: [], settings, clusterVersion };
   const passed = unknown.map((id) => ({ ...placeholder, id, firstChain: 0 }));
 

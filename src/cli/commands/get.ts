@@ -23,6 +23,7 @@ import { offsetOrTime } from "../records/read-position.ts";
 import { recordJson } from "../../wire/records/record-lines.ts";
 import { printable } from "../../common/text/printable.ts";
 import { needsPartition } from "../../common/partition-name.ts";
+import { topicOf } from "../../common/topics.ts";
 
 export const get = defineCommand({
   positionals: {
@@ -89,7 +90,7 @@ async function inPartitionOf(
     for await (const record of openTail(LogHandle.contextOf(log), options)) return record;
     throw noRecordFrom(target.timestamp);
   });
-  return { args: { ...args, log: partitionName(name, partition) }, partition };
+  return { args: { ...args, log: partitionName(topicOf(name), partition) }, partition };
 }
 
 function noRecordFrom(timestamp: number): LogError {
@@ -133,7 +134,7 @@ function lookupText({ nodeId, steps }: LocateResponse): string {
 /** @throws LogError OFFSET_BEYOND_END if the record does not exist; it does not wait for it */
 async function readOne(log: Log, from: Target): Promise<LogRecord> {
   const { highWatermark, partitions } = await log.offsets();
-  if (partitions !== undefined) throw needsPartition(log.name, partitions.length);
+  if (partitions !== undefined) throw needsPartition(topicOf(log.name), partitions.length);
   if ("timestamp" in from) {
     for await (const record of log.tail({ from, to: highWatermark })) return record;
     throw noRecordFrom(from.timestamp);

@@ -56,8 +56,9 @@ export const copy = defineCommand({
   },
   examples: [["log copy orders orders-test --without-readers", "to try a program on real records"]],
   async run(args) {
-    const { acceptLoss, dryRun, keepAll, log, name, withoutReaders } = args;
-    refuseDefaultLog(checkTopicName(log));
+    const { acceptLoss, dryRun, keepAll, withoutReaders } = args;
+    const [log, name] = [checkTopicName(args.log), checkTopicName(args.name)];
+    refuseDefaultLog(log);
     const { printAdded, withRunningCluster } = await import("../added-log.ts");
     const { rolledSources } = await import("../backup-sources.ts");
     const { copyOneLog } = await import("../../backups/one-log/copy-one-log.ts");

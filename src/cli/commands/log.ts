@@ -2,7 +2,7 @@ import type { Client, LogInfo, LogSettings, TopicInfo } from "../../client/index
 import { LogError } from "../../common/errors.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
 import { checkTopicName, DEFAULT_LOG, DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { partitionOf } from "../../common/partition-name.ts";
+import { partitionOf, type TopicName } from "../../common/partition-name.ts";
 import { groupByKey, movedKeysText, type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import type { WireListedLog } from "../../wire/messages/log-messages.ts";
 import {
@@ -104,8 +104,9 @@ export const extend = defineCommand({
   examples: [["log extend clicks --partitions 6", "up to six consumers share the work"]],
   async run(args) {
     const { partitions } = args;
+    const topic = checkTopicName(args.name);
     const settings = await withClient(args, async (client) => {
-      const confirmMovedKeys = args.yes || (await confirmExtension(client, args.name, partitions));
+      const confirmMovedKeys = args.yes || (await confirmExtension(client, topic, partitions));
       await client.logs.extend(args.name, partitions, { confirmMovedKeys });
       return client
         .log(args.name)
@@ -119,7 +120,11 @@ export const extend = defineCommand({
 });
 
 /** Asks on a terminal, if keys would move. Without the user's word, the leader refuses that. */
-async function confirmExtension(client: Client, topic: string, wanted: number): Promise<boolean> {
+async function confirmExtension(
+  client: Client,
+  topic: TopicName,
+  wanted: number,
+): Promise<boolean> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) return false;
   const { highWatermark, logStartOffset, partitions } = await client.logs.describe(topic);
   if (highWatermark === logStartOffset || wanted <= (partitions?.length ?? 1)) return false;

@@ -221,7 +221,7 @@ async function restoreAs(
     withoutReaders,
   };
   const restored = await withRunningCluster(args, (options) =>
-    restoreOneLog({ ...options, ...request, name, keepAll, dryRun, approve }),
+    restoreOneLog({ ...options, ...request, name: checkTopicName(name), keepAll, dryRun, approve }),
   );
 
   const what = `${topicOf(log)} ${backupsText(restored.backups)}`;
@@ -281,7 +281,7 @@ function requireLog(backups: readonly Backup[], log: string, to: RestorePoint | 
   const newest = topicsOverTime(namedLogsOf(backups)).findLast(
     ([{ name }]) => topicOf(name) === log,
   );
-  if (newest !== undefined && newest.length > 1) throw needsPartition(log, newest.length);
+  if (newest !== undefined && newest.length > 1) throw needsPartition(topicOf(log), newest.length);
 }
 
 function namesIn(backups: readonly Backup[]): readonly string[] {

@@ -3,10 +3,11 @@ import type { ClusterMember } from "../../client/admin/members.ts";
 import { whyDown } from "../../common/connection-failures.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, idIfNamed } from "../../common/log-id.ts";
-import { namesOnePartition, partitionsOf } from "../../common/partition-name.ts";
+import { namesOnePartition } from "../../common/partition-name.ts";
 import { InvalidValue } from "../../common/text/quantity.ts";
 import type { WireNodeStatus } from "../../wire/messages/log-messages.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
+import { logsOfTopic } from "../../common/topics.ts";
 import { CatchUp } from "../connection/catch-up.ts";
 import { clientWarnings, leaderOf } from "../connection/cluster-client.ts";
 import {
@@ -250,7 +251,7 @@ async function whyUnmetInOtherLogs(
     return `the logs are not known: ${failure}`;
   }
 
-  const others = topic === undefined ? logs : partitionsOf(logs, topic).slice(1);
+  const others = topic === undefined ? logs : logsOfTopic(logs, topic).slice(1);
   // All logs are checked, so that each gets its goal in the same round.
   return others.flatMap((log) => {
     const why = whyUnmet(condition, catchUp, log);

@@ -2,7 +2,7 @@ import type { Client, Log, LogInfo } from "../../client/index.ts";
 import { LogError } from "../../common/errors.ts";
 import { DEFAULT_LOG, DEFAULT_LOG_NAME, type LogId, type LogRef } from "../../common/log-id.ts";
 import { namesOnePartition, needsPartition } from "../../common/partition-name.ts";
-import { logsOfTopic } from "../../common/topics.ts";
+import { logsOfTopic, topicOf } from "../../common/topics.ts";
 import type { CatalogueConsistency } from "../../node/node-api.ts";
 import { type ListedLogs, listedLogs } from "../../wire/answers/listed-logs.ts";
 import type { RequestOf, ResponseOf } from "../../wire/call-network.ts";
@@ -69,7 +69,7 @@ export async function countPartitions(args: LogCommandArguments): Promise<number
 /** @throws LogError INVALID_ARGUMENT if the command line names a topic with several partitions */
 export async function requireOnePartition(args: LogCommandArguments, why?: string): Promise<void> {
   const partitions = await countPartitions(args);
-  if (partitions > 1) throw needsPartition(givenLog(args) ?? "", partitions, why);
+  if (partitions > 1) throw needsPartition(topicOf(givenLog(args) ?? ""), partitions, why);
 }
 
 async function lookUp(args: LogCommandArguments, name: string): Promise<ResolveLogResponse> {

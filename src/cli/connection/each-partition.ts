@@ -1,6 +1,7 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
 import { partitionName } from "../../common/partition-name.ts";
 import { withLogFlag } from "../../common/log-hints.ts";
+import { topicOf } from "../../common/topics.ts";
 import { givenLog } from "../arguments/log-flag.ts";
 import { reportOf } from "../failure.ts";
 import { type OutputFormat, PartitionOutput } from "../output/output.ts";
@@ -10,7 +11,7 @@ import { countPartitions, type LogCommandArguments } from "./cluster-logs.ts";
 /** Returns the values of `--log` for each partition, if the command line means several. */
 export async function severalPartitions(args: LogCommandArguments): Promise<readonly string[]> {
   const length = await countPartitions(args);
-  const topic = givenLog(args) ?? DEFAULT_LOG_NAME;
+  const topic = topicOf(givenLog(args) ?? DEFAULT_LOG_NAME);
   if (length === 1) return [];
   return Array.from({ length }, (_, partition) => partitionName(topic, partition));
 }

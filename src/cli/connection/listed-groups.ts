@@ -10,6 +10,7 @@ import {
   namesOnePartition,
   partitionOf,
   partitionsOf,
+  type TopicName,
 } from "../../common/partition-name.ts";
 import { printable } from "../../common/text/printable.ts";
 import { groupByKey, type NonEmptyArray, topicOf } from "../../common/topics.ts";
@@ -47,7 +48,7 @@ export function askGroups(args: LogCommandArguments): Promise<SelectedGroups> {
 
     const { withUnstartedPositions } = await import("../../client/admin/unstarted-positions.ts");
     const named = logs.map((name) => ({ name }));
-    const countOf = (topic: string) => partitionsOf(named, topic).length;
+    const countOf = (topic: TopicName) => partitionsOf(named, topic).length;
     const all = await withUnstartedPositions(await contextOf(client), readers, countOf);
     const groups = all.map(listed);
     return { groups, notes: missingPositions(groups, named) };

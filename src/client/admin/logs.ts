@@ -158,7 +158,7 @@ export function createLogs(cluster: ClientContext, handleOf: (log: ClientContext
       const found = all.find((one) => (one.id ?? DEFAULT_LOG.id) === id);
       if (found === undefined) throw deletedLog(name);
 
-      const partitions = log.binding.meansTopic ? partitionsOf(all, name) : [];
+      const partitions = log.binding.meansTopic ? partitionsOf(all, log.binding.topic) : [];
       return partitions.length > 1 ? topicInfo({ ...found, name }, partitions) : { ...found, name };
     },
     async delete(name, options = {}) {

@@ -1,4 +1,4 @@
-import { exactName, namesOnePartition } from "../../common/partition-name.ts";
+import { exactName, namesOnePartition, type TopicName } from "../../common/partition-name.ts";
 import { groupByKey, type NonEmptyArray } from "../../common/topics.ts";
 import type { NamesResponse } from "../../wire/messages/log-messages.ts";
 import type { CallOptions, ClientContext } from "../connection/calls.ts";
@@ -53,7 +53,7 @@ export async function listNames(context: ClientContext, options: CallOptions): P
   const stored = answers.flatMap(({ answer, log }) => positionsIn(answer, log));
 
   const { binding, forLog } = context;
-  const countOf = async (topic: string): Promise<number> =>
+  const countOf = async (topic: TopicName): Promise<number> =>
     topic === binding.topic
       ? answers.length
       : (await knownPartitions(forLog(topic), options)).length;

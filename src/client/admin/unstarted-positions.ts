@@ -1,5 +1,5 @@
 import { DEFAULT_LOG_NAME } from "../../common/log-id.ts";
-import { partitionName } from "../../common/partition-name.ts";
+import { partitionName, type TopicName } from "../../common/partition-name.ts";
 import { type NonEmptyArray, topicOf } from "../../common/topics.ts";
 import { callCluster, type CallOptions, type ClientContext } from "../connection/calls.ts";
 import { byGroup, type Position } from "./joined-groups.ts";
@@ -15,10 +15,10 @@ const TIMEOUT_MS = 2000;
 export async function withUnstartedPositions(
   { forLog }: ClientContext,
   positions: readonly Position[],
-  countOf: (topic: string) => Promise<number> | number,
+  countOf: (topic: TopicName) => Promise<number> | number,
   { signal }: CallOptions = {},
 ): Promise<readonly Position[]> {
-  const counts = new Map<string, Promise<number> | number>();
+  const counts = new Map<TopicName, Promise<number> | number>();
   const ranges = new Map<string, ReturnType<typeof rangeOf>>();
   const rangeOf = (log: string) => {
     const request = { consistency: "CONSISTENCY_LINEARIZABLE" } as const;

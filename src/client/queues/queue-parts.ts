@@ -5,6 +5,7 @@ import { errorAbout } from "../../common/log-hints.ts";
 import { namesOnePartition, partitionName, partitionOf } from "../../common/partition-name.ts";
 import { nameOfPosition } from "../../common/position-of-partition.ts";
 import { Scope, within } from "../../common/scope.ts";
+import { topicOf } from "../../common/topics.ts";
 import {
   type QueueInfo,
   queueInfoOf,
@@ -163,7 +164,7 @@ export class QueueParts {
     if (!source || namesOnePartition(binding.givenName)) return [];
 
     const lagOf = async (partition: number): Promise<UnreadPartition> => {
-      const log = forLog(partitionName(source, partition));
+      const log = forLog(partitionName(topicOf(source), partition));
       const request = { consistency: "CONSISTENCY_LOCAL" } as const;
       const range = await callCluster(log, "read", "Offsets", request, options);
       return { partition, lag: range.highWatermark - range.logStartOffset };

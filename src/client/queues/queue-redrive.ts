@@ -14,6 +14,7 @@ import {
   isSamePartition,
   partitionOf,
   partitionsOf,
+  type TopicName,
   withSiblings,
 } from "../../common/partition-name.ts";
 import { Scope, sleep, within } from "../../common/scope.ts";
@@ -437,7 +438,7 @@ function jobOf({ createTime, headers, key, value }: LogRecord): AppendInput<Uint
   return asCopy({ key, value, headers: pairs as unknown as AppendInput["headers"], createTime });
 }
 
-function needsTime(topic: string, partitions: number): LogError {
+function needsTime(topic: TopicName, partitions: number): LogError {
   return invalid(
     `the dead letters are in the ${partitions} partitions of ${topic}, so an offset is ambiguous`,
     "give a time: --from @TIME in a command, or from: { timestamp } in a program",

@@ -2,7 +2,7 @@ import { SINCE_VERSION } from "../../common/cluster-version.ts";
 import { withReason } from "../../common/error-reasons.ts";
 import { LogError } from "../../common/errors.ts";
 import { logSuffix } from "../../common/log-hints.ts";
-import { namesOnePartition, partitionOf } from "../../common/partition-name.ts";
+import { namesOnePartition, partitionOf, type TopicName } from "../../common/partition-name.ts";
 import type { CheckedBatch } from "../../replica/appends/append-api.ts";
 import { requireVersion } from "../../replica/cluster-versions.ts";
 import type { Feature } from "../../replica/feature.ts";
@@ -12,7 +12,14 @@ import { type LogSettings, looksUpKeys } from "../../statemachine/settings.ts";
 import type { FeatureContext } from "../context.ts";
 import { KeyVerifier } from "./key-verifier.ts";
 import type { KeyRoutingApi } from "./keys-api.ts";
-import { hasKeys, MOVE_A_TOPIC, stillExtending, type StrayKey, strayIn, strayText } from "./stray-keys.ts";
+import {
+  hasKeys,
+  MOVE_A_TOPIC,
+  stillExtending,
+  type StrayKey,
+  strayIn,
+  strayText,
+} from "./stray-keys.ts";
 import { TopicPartitions } from "./topic-partitions.ts";
 
 /** Applies the setting `key.routing` to the appends of one partition. */
@@ -97,7 +104,7 @@ function refusesStrays({ keyRouting, keyVerification }: LogSettings): boolean {
   return keyRouting === "hash" || keyVerification !== undefined;
 }
 
-function strayRefusal(what: string, topic: string): LogError {
+function strayRefusal(what: string, topic: TopicName): LogError {
   return new LogError("INVALID_ARGUMENT", `the topic has key.routing=hash, and ${what}`, {
     hint:
       `append to ${topic}, which chooses the partition; a Kafka client needs Java's partitioner, ` +

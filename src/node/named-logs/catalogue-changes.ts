@@ -98,7 +98,8 @@ export class CatalogueChanges implements CatalogueApi {
   }
 
   publish(log: WireIncomingLog, onlyChecks: boolean): Promise<Publication> {
-    const { name, token } = log;
+    const { token } = log;
+    const name = checkTopicName(log.name);
     return this.#change(async (replica) => {
       const published = (): Publication => {
         const [found] = partitionsOf(replica.state.catalogue.logs, name);
@@ -186,7 +187,7 @@ export class CatalogueChanges implements CatalogueApi {
   deletions(): KnownDeletions {
     const catalogue = this.#defaultLog.recoveredReplica?.state.catalogue;
     const { count, nameHashes } = catalogue?.deletions ?? NO_DELETIONS;
-    const since = (topic: string): number => {
+    const since = (topic: TopicName): number => {
       const at = nameHashes.lastIndexOf(crc32(topic));
       return at < 0 ? Number.POSITIVE_INFINITY : nameHashes.length - 1 - at;
     };
@@ -253,8 +254,9 @@ export class CatalogueChanges implements CatalogueApi {
    * invalid, or repeats a call that has succeeded, this method settles it and returns no logs.
    */
   #plan(call: WaitingCreation, replica: Replica): readonly NewLog[] {
-    const { changes, done, name, partitions = 1, token } = call;
+    const { changes, done, partitions = 1, token } = call;
     try {
+      const name = checkTopicName(call.name);
       const [existing] = partitionsOf(replica.state.catalogue.logs, name);
       if (existing === undefined || !hasToken(existing, token)) {
         const settings = this.#settingsOfNew(name, changes, partitions, replica);
@@ -377,7 +379,7 @@ function hasToken({ id }: NamedLog, token: string | undefined): boolean {
   return token !== undefined && id.endsWith(`-${token}`);
 }
 
-function partitionNames(topic: string, count: number): PartitionName[] {
+function partitionNames(topic: TopicName, count: number): PartitionName[] {
   return Array.from({ length: count }, (_, partition) => partitionName(topic, partition, count));
 }
 

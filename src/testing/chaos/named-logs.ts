@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Client, connect, LogError, type LogSettings } from "../../client/index.ts";
-import type { LogId, NamedLog } from "../../common/log-id.ts";
+import { checkTopicName, type LogId, type NamedLog } from "../../common/log-id.ts";
 import { partitionName } from "../../common/partition-name.ts";
 import { type Random, randomInteger, seededRandom } from "../../common/platform.ts";
 import { poll } from "../../common/system-poll.ts";
@@ -192,7 +192,7 @@ export class NamedLogs implements Disposable {
     change.outcome = "acknowledged";
     this.#options.log(`the log ${name} is created`);
 
-    const logRef = { id, name: partitionName(name, 0, 1) };
+    const logRef = { id, name: partitionName(checkTopicName(name), 0, 1) };
     const history = new RunHistory(this.#defaultLog.history.prefix, logRef);
     const log = { ...logRef, load: new LoadedLog(this.#options, history) };
     this.#logs.push(log);

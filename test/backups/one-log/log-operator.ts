@@ -10,6 +10,7 @@ import {
 } from "../../../src/backups/one-log/restore-one-log.ts";
 import { askAbout, type TargetCluster } from "../../../src/backups/one-log/target-cluster.ts";
 import { sleep } from "../../../src/common/scope.ts";
+import { topicOf } from "../../../src/common/topics.ts";
 import type { ClientProcess } from "../../../src/testing/sim/calls/client-process.ts";
 import { SimDisk } from "../../../src/testing/sim/disk/index.ts";
 import { type Backup, listBackups } from "../../../src/storage/backup/backup-folder.ts";
@@ -153,7 +154,7 @@ export async function partitionsIn(
   cluster: SmallCluster,
   name: string,
 ): Promise<readonly [NamedLog, ...NamedLog[]]> {
-  return partitionsOf(await cluster.logs(), name) as [NamedLog, ...NamedLog[]];
+  return partitionsOf(await cluster.logs(), topicOf(name)) as [NamedLog, ...NamedLog[]];
 }
 
 /** Returns the records of each partition, once all running nodes have the same ones. */

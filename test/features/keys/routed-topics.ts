@@ -2,6 +2,7 @@ import { onTestFinished } from "vitest";
 import { LogError } from "../../../src/common/errors.ts";
 import { partitionsOf } from "../../../src/common/partition-name.ts";
 import { partitionForKey } from "../../../src/common/partitioner.ts";
+import { topicOf } from "../../../src/common/topics.ts";
 import type { LogSettings } from "../../../src/index.ts";
 import type { LogApi } from "../../../src/node/node-api.ts";
 import { withMutedLogs, withOldPeers } from "../../support/named-logs.ts";
@@ -36,7 +37,7 @@ export async function startRouted({ isOld = false, seed = 1 } = {}) {
   onTestFinished(() => cluster.stop());
   const client = await cluster.result(cluster.program().connect());
   const copiesOf = (topic: string): LogApi[] =>
-    cluster.nodes.flatMap((node) => partitionsOf(node.logs(), topic));
+    cluster.nodes.flatMap((node) => partitionsOf(node.logs(), topicOf(topic)));
   const idOf = (topic: string, partition: number): string => copiesOf(topic)[partition]?.id ?? "";
 
   return {

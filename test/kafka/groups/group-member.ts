@@ -1,5 +1,6 @@
 import { partitionName, partitionOf } from "../../../src/common/partition-name.ts";
 import { storedName } from "../../../src/common/stored-name.ts";
+import { topicOf } from "../../../src/common/topics.ts";
 import type { ResponseOf } from "../../../src/kafka/protocol/api.ts";
 import { Writer } from "../../../src/kafka/protocol/fields.ts";
 import {
@@ -84,7 +85,10 @@ export class GroupMember {
     const found = answer.topics.flatMap(({ name, partitions }) =>
       partitions.map(({ error, index, metadata, offset }) => {
         const position = metadata === "" ? offset : [offset, metadata];
-        return [storedName(partitionName(name, index)), error === "NONE" ? position : error];
+        return [
+          storedName(partitionName(topicOf(name), index)),
+          error === "NONE" ? position : error,
+        ];
       }),
     );
     return answer.error === "NONE" ? Object.fromEntries(found) : answer.error;

@@ -1,10 +1,12 @@
+import { checkTopicName } from "../../../common/log-id.ts";
+
 /**
  * The compacted topic of a run with `keyedTopic`. The keys of each partition are written out, so
  * that the checks do not ask the code that they judge. The last one is written so rarely that its
  * tombstone has time to be dropped.
  */
 export const KEYED_TOPIC = {
-  name: "people",
+  name: checkTopicName("people"),
   partitions: 3,
   keys: [
     ["k2", "k5", "k11", "k12"],

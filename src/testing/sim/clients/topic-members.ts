@@ -1,5 +1,5 @@
 import { LogError } from "../../../common/errors.ts";
-import { partitionName } from "../../../common/partition-name.ts";
+import { partitionName, type TopicName } from "../../../common/partition-name.ts";
 import { ClientProcess } from "../calls/client-process.ts";
 import type { Simulation } from "../cluster/simulation.ts";
 import type { SharedTopic, Tenure } from "../observations/programs-record.ts";
@@ -15,7 +15,7 @@ const SETTLED_MS = 15_000;
  */
 export async function shareTopic(
   simulation: Simulation,
-  topic: string,
+  topic: TopicName,
   partitions: number,
 ): Promise<SharedTopic> {
   const tenures: Tenure[] = [];
@@ -62,7 +62,7 @@ interface Member {
 function startMember(
   simulation: Simulation,
   member: string,
-  topic: string,
+  topic: TopicName,
   { failures, tenures }: { readonly failures: string[]; readonly tenures: Tenure[] },
 ): Member {
   const host = new ClientProcess(simulation, simulation.fork());

@@ -1,4 +1,4 @@
-import { DEFAULT_LOG } from "../../../common/log-id.ts";
+import { checkTopicName, DEFAULT_LOG } from "../../../common/log-id.ts";
 import { partitionName } from "../../../common/partition-name.ts";
 import { randomInteger } from "../../../common/platform.ts";
 import { movedKeysText } from "../../../common/topics.ts";
@@ -13,7 +13,7 @@ import { KafkaProgram } from "./program.ts";
 import { StoppedGroup } from "./stopped-group.ts";
 import type { KafkaTopic } from "./topic.ts";
 
-const TOPIC = "_events";
+const TOPIC = checkTopicName("_events");
 /**
  * The topic's final number of partitions. It is small, because simulating a log costs as much as
  * simulating a small cluster.

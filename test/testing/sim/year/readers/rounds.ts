@@ -2,6 +2,7 @@
 import { DEFAULT_LOG_NAME } from "../../../../../src/common/log-id.ts";
 import type { LogSettings } from "../../../../../src/common/log-settings.ts";
 import { partitionName } from "../../../../../src/common/partition-name.ts";
+import { topicOf } from "../../../../../src/common/topics.ts";
 import type { ToldLog } from "../model.ts";
 import type { Operator } from "../operator.ts";
 import { learnLog, trim } from "../writing.ts";
@@ -18,7 +19,9 @@ export async function createLogs(site: Operator, settings: Partial<LogSettings>)
   } else {
     // Each partition gets its records by its own name, whatever their keys.
     await logs.create("orders", { ...settings, keyRouting: "any" }, { partitions });
-    for (let at = 0; at < partitions; at++) await learnLog(site, partitionName("orders", at));
+    for (let at = 0; at < partitions; at++) {
+      await learnLog(site, partitionName(topicOf("orders"), at));
+    }
   }
   site.note("log created", `${partitions} partitions, ${JSON.stringify(settings)}`);
 }

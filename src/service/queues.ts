@@ -153,7 +153,10 @@ async function describe(
   const { log, node } = context;
   const { name, queue, workers } = status;
   const { byKey, source: sourceId } = queue.definition;
-  const source = await describeSource(node, sourceId ?? log.id, queue.stopped, rights);
+  const stored = await describeSource(node, sourceId ?? log.id, queue.stopped, rights);
+  // The stored name of partition 0 would pass for the whole topic.
+  const only = queue.settings.wholeTopic === false ? sourceLog(node, stored.id) : undefined;
+  const source = stored.name && only ? { ...stored, name: only.name } : stored;
 
   const { jobs } = queue;
   const { paused, rate, window } = queue.settings;

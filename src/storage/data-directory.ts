@@ -90,7 +90,7 @@ async function openRecords(
   if (found?.log !== undefined) {
     throw new FatalError(
       "config",
-      `${directory} holds only the log ${found.log.name}: the data directory is two levels above`,
+      `${directory} belongs to the log ${found.log.name}: the data directory is two levels above`,
     );
   } else if (found !== undefined && found.nodeId !== nodeId) {
     throw new FatalError(

@@ -218,7 +218,7 @@ export class NamedDirectories {
         throw new CorruptionError(`${path} is a copy without its journal`);
       }
       await this.#options.diskForgot(
-        `the directory of the log ${log.name} is a copy without its journal`,
+        `${path}, of the log ${log.name}, is a copy without its journal`,
       );
     }
 

@@ -104,7 +104,7 @@ export async function requireDataDirectory(path: string): Promise<void> {
   if (log !== undefined) {
     throw invalidValue(
       "<dir>",
-      `${path} holds only the log ${log.name}`,
+      `${path} belongs to the log ${log.name}`,
       "name the data directory, which is two levels above",
     );
   }

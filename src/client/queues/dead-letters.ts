@@ -110,6 +110,7 @@ function letterOf({ id, lastError, record }: HeldJob, origin: Origin): AppendInp
   const { log, partition, queue } = origin;
   const headers = [
     ...record.headers.map(({ name, value }) => [name, value]),
+    // A redrive of release 0.13.0 would skip a letter that says `orders@0`.
     ["balsa-log", storedName(log)],
     ["balsa-queue", queue],
     ["balsa-offset", String(id.offset)],

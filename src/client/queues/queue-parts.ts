@@ -2,7 +2,12 @@
 // file finds the parts that a handle's name covers, and makes an operator's change in all of them.
 import { LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
-import { namesOnePartition, partitionName, partitionOf } from "../../common/partition-name.ts";
+import {
+  exactName,
+  namesOnePartition,
+  partitionName,
+  partitionOf,
+} from "../../common/partition-name.ts";
 import { nameOfPosition } from "../../common/position-of-partition.ts";
 import { Scope, within } from "../../common/scope.ts";
 import { topicOf } from "../../common/topics.ts";
@@ -78,7 +83,8 @@ export class QueueParts {
     const isPlain =
       parts.length === 1 && name === (info.name ?? "") && sourcePartitions === undefined;
     if (isPlain && this.#context.binding.partitions === 1) return info;
-    return sumOfPartitions(parts.map(rowOf), await this.#unread(parts, options));
+    const rows = parts.map((part) => rowOf(part, parts.length));
+    return sumOfPartitions(rows, await this.#unread(parts, options));
   }
 
   /**
@@ -189,8 +195,9 @@ function partOf(home: ClientContext, queue: WireQueue, answer: QueuesResponse): 
   return { home, name, info: whole, partition, sourcePartitions: queue.sourcePartitions };
 }
 
-function rowOf({ home, info, partition }: QueuePart): QueuePartition {
-  return { ...info, partition, log: home.binding.name };
+function rowOf({ home, info, partition }: QueuePart, parts: number): QueuePartition {
+  const exact = info.source && parts > 1 && { source: exactName(info.source) };
+  return { ...info, ...exact, partition, log: home.binding.name };
 }
 
 export function notKnown(what: string): LogError {

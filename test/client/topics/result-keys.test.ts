@@ -65,8 +65,8 @@ describe("If a key of the results' topic may be in any partition", () => {
     await using setting = await start(3);
     const { client, cluster, results } = setting;
     await results.admin.changeSettings({ keyIndex: true, keyRouting: "any" });
-    const work = (log: Log, handler: (order: Order) => object[], name: string) =>
-      log[kind](name, { source: "orders", codec }).work(handler as typeof sameKey);
+    const work = (log: Log, handler: typeof sameKey | typeof noKey, name: string) =>
+      log[kind](name, { source: "orders", codec }).work(handler);
 
     let outcome: unknown;
     work(results, ({ key }) => [{ key, value: null }], "deletes").catch((e) => (outcome = e));
@@ -96,6 +96,22 @@ describe("A group and a queue store", () => {
     await cluster.sleep(3000);
 
     expect(await recordsIn(results)).toHaveLength(2 * ORDERS.length);
+  });
+});
+
+describe("The description of a queue", () => {
+  it("tells partition 0 of its source from the topic", async () => {
+    await using setting = await start(1);
+    const { cluster, results } = setting;
+    void results.queue("first", { source: "orders@0", codec }).work(noKey);
+    void results.queue("all", { source: "orders", codec }).work(noKey);
+    await cluster.sleep(3000);
+
+    expect(await results.admin.describeQueue("first")).toMatchObject({ source: "orders@0" });
+    expect(await results.admin.describeQueue("all")).toMatchObject({
+      source: "orders",
+      partitions: [{ source: "orders@0" }, { source: "orders@1" }, { source: "orders@2" }],
+    });
   });
 });
 

@@ -159,11 +159,14 @@ describe("A node that has not heard of an extension", () => {
   };
 
   it.each(["get", "tail", "offsets"] as const)("hides no record from %s", async (kind) => {
-    const { cluster, run } = await startedTopic({ partitions: 1, settings: { keyIndex: true } });
+    const keyIndex = kind === "get";
+    const { cluster, run } = await startedTopic({ partitions: 1, settings: { keyIndex } });
     const { nodeId: leader } = await cluster.leader();
     const { nodeId: behind } = await cluster.follower();
     const reader = (await run(cluster.program().connect({ endpoints: [behind] }))).log("rides");
     await run(reader.offsets());
+    // An indexed topic takes no key until the leader of partition 0 has verified the extension.
+    if (keyIndex) await run(reader.admin.transferLeadership(leader));
 
     // Only the messages of the default log are lost.
     cluster.simulation.network.drops = ({ to }) => to === behind;

@@ -2,8 +2,8 @@ import type { Brand } from "./brand.ts";
 import { invalid, type LogError } from "./errors.ts";
 
 /**
- * The name of a topic, such as `orders`. It means all partitions. `checkTopicName` makes one of what
- * a user has given, and `topicOf` of the name of a partition.
+ * The name of a topic, such as `orders`. It means all partitions. `checkTopicName` makes one from
+ * a user's input, and `topicOf` from the name of a partition.
  */
 export type TopicName = Brand<string, "TopicName">;
 

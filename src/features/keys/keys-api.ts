@@ -74,8 +74,8 @@ export interface KeyRoutingApi {
    */
   readonly isAny: boolean;
   /**
-   * Whether the topic has `hash`, but was extended and is not verified again yet. An append may have
-   * raced with the extension, so no key is read or written meanwhile.
+   * Whether the topic has `hash`, but was extended and is not verified again yet. An append may
+   * have raced with the extension, so no key is read or written meanwhile.
    */
   readonly isExtending: boolean;
   /** Tells a caller that {@link isAny} has refused how the topic gets one home for each key. */

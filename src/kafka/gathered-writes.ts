@@ -1,7 +1,7 @@
 import type { Scheduler } from "../common/platform.ts";
 
 /** A request of Kafka may be larger than a message of the client port. */
-const MAX_MESSAGE_BYTES = 1 << 20;
+const MAX_GATHERED_BYTES = 1 << 20;
 
 /** Joins the bytes of one turn of the event loop, because each message of gRPC is costly. */
 export class GatheredWrites {
@@ -20,8 +20,8 @@ export class GatheredWrites {
 
   readonly flush = (): void => {
     const bytes = Buffer.concat(this.#pieces.splice(0));
-    for (let at = 0; at < bytes.length; at += MAX_MESSAGE_BYTES) {
-      this.#write(bytes.subarray(at, at + MAX_MESSAGE_BYTES));
+    for (let at = 0; at < bytes.length; at += MAX_GATHERED_BYTES) {
+      this.#write(bytes.subarray(at, at + MAX_GATHERED_BYTES));
     }
   };
 }

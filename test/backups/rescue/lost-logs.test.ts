@@ -60,7 +60,8 @@ describe("a rescue keeps the records that only the journal has", () => {
 
     expect(plan.lost.map(({ isEmptied }) => isEmptied === true)).toEqual([partitions > 1]);
     expect(await keptOffsets(gathered([host]))).toEqual([0, 1, 2]);
-    expect(plan.journaled).toEqual([{ name: "t", path: expect.stringContaining(id) }]);
+    const name = partitions > 1 ? "t@0" : "t";
+    expect(plan.journaled).toEqual([{ name, path: expect.stringContaining(id) }]);
     expect(defaultLog.problems()).toMatchObject([
       { kind: "cutKept", what: expect.stringContaining(id) },
     ]);

@@ -256,7 +256,7 @@ export const RESCUE_BUGS: readonly Mutant[] = [
   },
   {
     source: "a copy of a cluster that shared the remote store with its original",
-    test: "test/node/guards/store-owner.test.ts",
+    test: "test/node/guards/store-owner.simulated.test.ts",
     name: "copy-owns-the-store",
     title: "a node counts as an owner of the store wherever it runs",
     breaks: "A copy of a cluster deletes the objects of its original.",

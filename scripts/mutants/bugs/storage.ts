@@ -299,6 +299,6 @@ export const STORAGE_BUGS: readonly Mutant[] = [
         replace: "else if (inside === undefined) continue;",
       },
     ],
-    test: "test/storage/foreign-files.test.ts",
+    test: "test/storage/foreign-files.long.test.ts",
   },
 ];

@@ -235,11 +235,11 @@ export class AccessControl implements PortGuard {
   }
 
   /**
-   * These streams last for days, and their handlers rely on the rights with which they began, such
-   * as the right to a source. If the rights change, the client joins again and goes on.
+   * These streams can last for days, and their handlers rely on the rights with which they began,
+   * such as the right to a source. If the rights change, the caller opens another and goes on.
    */
   isOutdated(call: GuardedCall): boolean {
-    const usesRights = ["JoinGroup", "Work"].includes(nameOf(call));
+    const usesRights = ["JoinGroup", "RelayKafka", "Work"].includes(nameOf(call));
     return usesRights && call.headers[RIGHTS_KEY] !== this.rightsOf(call).join(" ");
   }
 

@@ -303,8 +303,8 @@ describe("a caller", () => {
   });
 });
 
-describe("the stream of a worker or a member", () => {
-  it.each(["Work", "JoinGroup"])("is outdated once its caller's rights change: %s", (name) => {
+describe("the stream of a worker, a member or a relay", () => {
+  it.each(["Work", "JoinGroup", "RelayKafka"])("is outdated once its rights change: %s", (name) => {
     const access = accessWith({ tokens: [token("t", ["read", "read:orders"])] });
     const calls = [`/balsa.log.v1.Log/${name}`, READ].map((path) => callOf(path, { bearer: "t" }));
     for (const call of calls) access.begins(call);

@@ -190,7 +190,9 @@ export class KafkaConnection implements KafkaSession, Holder {
   /** Returns whether the node has room for the next append. If not, it proceeds when it has. */
   #hasRoom(bytes: number): boolean {
     const pending = this.#pending;
-    if (bytes >= LARGE_APPEND_BYTES) {
+    // A relayed append holds a turn at its first node. With a second, two nodes could wait for each
+    // other.
+    if (bytes >= LARGE_APPEND_BYTES && !this.isRelay) {
       this.#arrival ??= pending.arrivals.announce(bytes, this.#proceed);
       if (!this.#arrival.isAdmitted) return false;
     }

@@ -88,6 +88,15 @@ describe("a large Produce", () => {
     expect([first.socket.answers, second.socket.isPaused]).toEqual([1, false]);
   });
 
+  it("needs no second turn if it is relayed, so two nodes never wait for each other", () => {
+    const port = new Port();
+    const [first, second] = [port.connect(), port.connect()];
+    second.connection.isRelay = true;
+    for (const one of [first, second]) one.connection.receive(request(MIB, PRODUCE.key, 100_000));
+
+    expect(second.socket.isPaused).toBe(false);
+  });
+
   it("loses its turn with its connection", () => {
     const port = new Port();
     const [first, second] = [port.connect(), port.connect()];

@@ -79,16 +79,20 @@ function atOneNode(
   logs: readonly LogRef[],
   brokers: BrokerList,
 ): Topic[] {
-  if (new Set(leadersIn(topics)).size <= 1) return topics;
+  const leaders = leadersIn(topics.toSorted((one, other) => (one.name < other.name ? -1 : 1)));
+  if (new Set(leaders).size <= 1) return topics;
 
-  // If this node lacks a partition, the client must try another, which then names itself.
-  const hasAll = logs.map(({ id }) => node.find(id)).every((log) => log && keepsUp(log));
+  // All nodes must name the same one. A client asks any of them, and while it moves between two
+  // nodes that both serve it, it can read records twice and write them out of order.
   const own = brokerIdOf(node.nodeId);
   const others = [...brokers.values()].filter(({ id, isUp }) => isUp && id !== own);
-  const leader =
-    hasAll || others.length === 0
-      ? own
-      : (others[randomInteger(random, 0, others.length - 1)] as Broker).id;
+  let leader = leaders.find((one) => one === own || others.some(({ id }) => id === one)) ?? own;
+
+  // Only this node knows whether it could serve the fetches of every partition.
+  const hasAll = logs.map(({ id }) => node.find(id)).every((log) => log && keepsUp(log));
+  if (leader === own && !hasAll && others.length > 0) {
+    leader = (others[randomInteger(random, 0, others.length - 1)] as Broker).id;
+  }
 
   return topics.map((topic) => ({
     ...topic,

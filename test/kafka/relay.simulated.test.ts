@@ -47,10 +47,13 @@ async function start(options: ClusterOptions = {}) {
 }
 
 describe("Metadata for a client like kafkajs", () => {
-  it("names one node for all topics, which is their leader if they have the same", async () => {
-    const { connect, follower, leader, named } = await start();
+  it("names the leader of the first topic for all topics, whichever node is asked", async () => {
+    const { connect, follower, leader, named, third } = await start();
 
-    expect(await named(connect(), ["a", "b", "c"])).toEqual(Array(3).fill(brokerIdOf(follower)));
+    for (const asked of [leader, follower, third]) {
+      const all = Array(3).fill(brokerIdOf(leader));
+      expect(await named(connect(asked), ["c", "a", "b"])).toEqual(all);
+    }
     expect(await named(connect(), ["a"])).toEqual([brokerIdOf(leader)]);
   });
 
@@ -67,6 +70,16 @@ describe("Metadata for a client like kafkajs", () => {
       "NOT_LEADER_OR_FOLLOWER",
     );
     expect(await cluster.result(produce(connect(leader), batchOf(["x"]), "b"))).toBe(0);
+  });
+
+  it("names another node if this one leads the first topic, and is behind in another", async () => {
+    const { cluster, connect, leader, named } = await start();
+    const behind = cluster.host(leader).node?.logs().at(-1);
+    Object.defineProperty(behind, "lagMs", { value: 60_000 });
+
+    const [first, ...others] = await named(connect(leader), ["a", "b", "c"]);
+    expect(first).not.toBe(brokerIdOf(leader));
+    expect(others).toEqual([first, first]);
   });
 
   it("names another node if this one has closed its copy of a partition", async () => {

@@ -120,20 +120,33 @@ export async function relayTarget(
 ): Promise<string | undefined> {
   if (leads(log) || !servesAllPartitions(context, call)) return undefined;
 
-  const leader = otherLeader(log) ?? (await nextLeader(context, log));
-  return call.session.isRelay ? undefined : leader;
+  const known = otherLeader(log);
+  if (known === undefined) await awaitElection(context, log, () => log.healthy);
+  return call.session.isRelay ? undefined : (known ?? otherLeader(log));
 }
 
-/** Waits a while for a leader that takes appends. Returns its address, if it is another node. */
-async function nextLeader({ scheduler }: KafkaContext, log: LogApi): Promise<string | undefined> {
+/** Waits a while for a leader other than the one for which {@link relayTarget} gave `former`. */
+export function awaitNextLeader(
+  context: KafkaContext,
+  log: LogApi,
+  former: string | undefined,
+): Promise<void> {
+  return awaitElection(context, log, () => log.healthy && otherLeader(log) !== former);
+}
+
+async function awaitElection(
+  { scheduler }: KafkaContext,
+  log: LogApi,
+  isOver: () => boolean,
+): Promise<void> {
+  if (isOver()) return;
   const elected = Promise.withResolvers<void>();
   const cancel = scheduler.after(ELECTION_WAIT_MS, elected.resolve);
-  const stopWatching = log.onChange(() => log.healthy && elected.resolve());
+  const stopWatching = log.onChange(() => isOver() && elected.resolve());
   await elected.promise;
 
   cancel();
   stopWatching();
-  return otherLeader(log);
 }
 
 function otherLeader(log: LogApi): string | undefined {

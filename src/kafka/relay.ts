@@ -20,6 +20,28 @@ const [, VERSION] = PRODUCE.versions;
 /** The client address of a partition's leader, or undefined if this node appends by itself. */
 type Route = string | undefined;
 
+/** The route of a batch that is tried again. Every later batch waits for its answer. */
+const NEXT_LEADER = Symbol("the next leader");
+
+interface LastBatch {
+  route: Route | typeof NEXT_LEADER;
+  /** Resolves when this batch and all earlier ones of its partition are answered. */
+  readonly answered: Promise<void>;
+}
+
+/** The place of a batch among those that its connection has sent to one partition. */
+export interface Place {
+  /**
+   * Waits until the batch cannot overtake one that has gone to a former leader.
+   * @throws LogError NOT_LEADER if the client must first repeat an earlier batch
+   */
+  wait(): Promise<void>;
+  /** Keeps the place for one more try. Returns false if a later batch may be on its way. */
+  keep(): boolean;
+  /** Called when the batch has its answer. */
+  leave(): void;
+}
+
 const relays = new WeakMap<KafkaSession, Relay>();
 
 /** Relays the batches of one connection, and keeps their order in each partition. */
@@ -27,8 +49,7 @@ export class Relay {
   readonly #context: KafkaContext;
   readonly #session: KafkaSession;
   readonly #streams = new Map<string, LeaderStream>();
-  /** For each partition, the route of its last batch, and when all its batches are answered. */
-  readonly #last = new Map<string, { readonly route: Route; readonly answered: Promise<void> }>();
+  readonly #last = new Map<string, LastBatch>();
 
   static of(context: KafkaContext, session: KafkaSession): Relay {
     return relays.getOrInsertComputed(session, () => new Relay(context, session));
@@ -39,19 +60,27 @@ export class Relay {
     this.#session = session;
   }
 
-  /**
-   * Waits until a batch can take its route without overtaking one that has gone to a former leader.
-   * @param answered resolves when the batch has its answer
-   * @throws LogError NOT_LEADER if the client must first repeat an earlier batch
-   */
-  async awaitTurn(partition: string, route: Route, answered: Promise<void>): Promise<void> {
+  /** Puts a batch behind the earlier ones of its partition. */
+  placeOf(partition: string, route: Route): Place {
     const last = this.#last.get(partition);
-    this.#last.set(partition, { route, answered: answered.then(() => last?.answered) });
-    if (last?.route !== route) await last?.answered;
+    const answer = Promise.withResolvers<void>();
+    const own: LastBatch = { route, answered: answer.promise.then(() => last?.answered) };
+    this.#last.set(partition, own);
 
-    if (this.#session.refusedPartitions.has(partition)) {
-      throw new LogError("NOT_LEADER", `an earlier batch for ${partition} was refused`);
-    }
+    return {
+      wait: async () => {
+        if (last?.route !== own.route) await last?.answered;
+        if (this.#session.refusedPartitions.has(partition)) {
+          throw new LogError("NOT_LEADER", `an earlier batch for ${partition} was refused`);
+        }
+      },
+      keep: () => {
+        if (own.route === NEXT_LEADER || this.#last.get(partition) !== own) return false;
+        own.route = NEXT_LEADER;
+        return true;
+      },
+      leave: answer.resolve,
+    };
   }
 
   /** Resolves with the leader's answer. @throws LogError with an unknown outcome */

@@ -7,6 +7,7 @@ import { encodeRequest } from "../../src/kafka/protocol/api.ts";
 import { API_VERSIONS, METADATA } from "../../src/kafka/protocol/connect.ts";
 import { LATEST, PRODUCE } from "../../src/kafka/protocol/data.ts";
 import { DELETE_RECORDS } from "../../src/kafka/protocol/space.ts";
+import type { LogNode } from "../../src/node/node.ts";
 import type { NodeService } from "../../src/service/handlers.ts";
 import { closeReplica } from "../client/fault-rig.ts";
 import type { KafkaCaller } from "../support/kafka-caller.ts";
@@ -198,7 +199,34 @@ describe("A follower that serves a client like kafkajs", () => {
     expect(await cluster.result(produce(connect(), batchOf(["x"]), "a"))).toBe(0);
   });
 
-  it("calls the outcome unknown if the leader dies", async () => {
+  it("takes a refused batch to the next leader, and keeps later batches behind it", async () => {
+    const { cluster, connect, follower, id, leader, stored, third } = await start();
+    const caller = connect();
+
+    // The follower does not hear of the new leader, so it sends the first batch to the former one.
+    cluster.simulation.network.cut(third, follower);
+    const { transfer } = (cluster.host(leader).node as LogNode).logById(id).replica();
+    transfer.request(third).catch(() => undefined);
+    await cluster.kafka.leaderOf("a", leader);
+    const first = produce(caller, batchOf(["first"]), "a");
+    await cluster.simulation.runFor(50);
+    const second = produce(caller, batchOf(["second"]), "a");
+    cluster.simulation.network.restoreAll();
+
+    expect(await cluster.result(Promise.all([first, second]))).toEqual([0, 1]);
+    expect(await stored()).toEqual(["first", "second"]);
+  });
+
+  it("takes an idempotent batch to the next leader if the leader dies", async () => {
+    const { cluster, connect, leader, stored } = await start();
+
+    const answer = produce(connect(), batchOf(["x"], { id: 7, epoch: 0, sequence: 0 }), "a");
+    cluster.simulation.kill(cluster.host(leader));
+    expect(await cluster.result(answer)).toBe(0);
+    expect(await stored()).toEqual(["x"]);
+  });
+
+  it("calls the outcome of any other batch unknown if the leader dies", async () => {
     const { cluster, connect, leader } = await start();
 
     const answer = produce(connect(), batchOf(["x"]), "a");

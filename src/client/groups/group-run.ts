@@ -3,11 +3,11 @@ import { allowManyListeners } from "../../common/many-listeners.ts";
 import { Scope } from "../../common/scope.ts";
 import { Semaphore } from "../../common/semaphore.ts";
 import type { ClientContext } from "../connection/calls.ts";
+import { ReadBudget } from "../reading/read-budget.ts";
 import type { Appendable, LogRecord } from "../record.ts";
 import { PartitionFailures } from "../topics/partition-failures.ts";
 import type { GroupOptions } from "./group-api.ts";
 import type { GroupPartitions } from "./group-partitions.ts";
-import { ReadBudget } from "./read-budget.ts";
 
 export type HandlerResults = readonly Appendable<unknown>[];
 
@@ -54,7 +54,7 @@ export class GroupRun<V> {
     this.options = options;
     this.consumer = consumer;
     this.permits = new Semaphore(consumer.concurrency);
-    this.budget = new ReadBudget(this.topic.background);
+    this.budget = new ReadBudget(this.topic);
     this.failures = new PartitionFailures(this.topic, consumer);
 
     allowManyListeners(this.signal);

@@ -9,10 +9,6 @@ import { TimeSlice } from "../time-slice.ts";
 import { seekCommand } from "./group-partitions.ts";
 import type { GroupRun } from "./group-run.ts";
 import type { Membership } from "./membership.ts";
-import type { Holder } from "./read-budget.ts";
-
-/** The memory that a record takes besides its bytes. */
-const RECORD_OVERHEAD_BYTES = 600;
 
 /** The records for one call of a handler, or one record with the reason why it has no value. */
 export type Delivery<V> =
@@ -20,16 +16,14 @@ export type Delivery<V> =
   | { readonly records: readonly [LogRecord]; readonly undecodable: LogError };
 
 /** Reads one partition for a group, and decodes its records as the handlers ask for them. */
-export class PartitionReader<V> implements Holder {
+export class PartitionReader<V> {
   readonly #run: GroupRun<V>;
   readonly #membership: Membership;
   readonly #tail: TailIterator<Uint8Array>;
   #arrays: AsyncGenerator<LogRecord[], void, void> | undefined;
-  /** The array that was read ahead, how many of its records are delivered, and its size. */
+  /** The array that was read ahead, and how many of its records are delivered. */
   #records: LogRecord[] = [];
   #taken = 0;
-  #bytes = 0;
-  #isEvicted = false;
 
   /** @param onPassed called when no further record for the program lies before `position` */
   constructor(
@@ -52,21 +46,16 @@ export class PartitionReader<V> implements Holder {
       onTrimmed,
       onSkipped,
       onPassed,
-      check: (message, position) => {
-        this.#bytes += message.frames.length;
-        checkDeletions(run, membership, message, position);
-      },
-      onServed: () => {
-        if (this.#tail.lag > 0) return;
-        run.budget.release(this);
-        run.failures.served(index);
-      },
+      budget: run.budget,
+      onEvicted: () => this.#dropRecords(),
+      check: (message, position) => checkDeletions(run, membership, message, position),
+      onServed: () => void (this.#tail.lag === 0 && run.failures.served(index)),
     });
   }
 
   /** Yields the records until `stop` aborts. An error comes after all records before it. */
   async *deliveries(stop: AbortSignal): AsyncGenerator<Delivery<V>, void, void> {
-    const { budget, consumer, options, topic } = this.#run;
+    const { consumer, options, topic } = this.#run;
     const { codec } = options;
     const slice = new TimeSlice(topic);
     using scope = new Scope().follow(stop).follow(topic.closing);
@@ -97,40 +86,19 @@ export class PartitionReader<V> implements Holder {
         if (slice.isOver) await slice.next();
       }
     } finally {
-      this.#closeStream();
-      budget.release(this);
+      this.#dropRecords();
     }
   }
 
-  evict(): void {
-    if (this.#taken === this.#records.length) return;
-    this.#isEvicted = true;
-    this.#closeStream();
-  }
-
-  /** Reads the next array for which the budget has room. */
   async #fetch(signal: AbortSignal): Promise<void> {
-    const { budget, failures, topic } = this.#run;
-    this.#records = [];
+    this.#arrays ??= this.#tail.arrays(signal);
+    this.#records = (await this.#arrays.next()).value as LogRecord[];
     this.#taken = 0;
-
-    while (this.#records.length === 0) {
-      const hasWaited = this.#isEvicted;
-      if (hasWaited) await budget.reserve(this, this.#bytes, signal);
-      this.#isEvicted = false;
-
-      this.#bytes = 0;
-      this.#arrays ??= this.#tail.arrays(signal);
-      this.#records = (await this.#arrays.next()).value as LogRecord[];
-      this.#bytes += this.#records.length * RECORD_OVERHEAD_BYTES;
-      failures.served(this.#membership.partition.index);
-
-      if (hasWaited) budget.hold(this, this.#bytes);
-      else if (!budget.tryHold(this, this.#bytes, topic.binding.partitions)) this.evict();
-    }
+    this.#run.failures.served(this.#membership.partition.index);
   }
 
-  #closeStream(): void {
+  /** Closes the stream. The records that are not delivered are read again later. */
+  #dropRecords(): void {
     this.#arrays?.return().catch(() => undefined);
     this.#arrays = undefined;
     this.#records = [];

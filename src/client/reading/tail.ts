@@ -1,6 +1,6 @@
 import { copyError, invalid, LogError } from "../../common/errors.ts";
 import { errorAbout } from "../../common/log-hints.ts";
-import { Scope } from "../../common/scope.ts";
+import { Scope, within } from "../../common/scope.ts";
 import { iterateFrames } from "../../wire/records/frame-records.ts";
 import { hasGap } from "../../wire/records/gaps.ts";
 import type {
@@ -29,6 +29,7 @@ import {
   recordLogEnd,
   shared,
 } from "../connection/calls.ts";
+import type { ReadBudget } from "./read-budget.ts";
 import {
   DEFAULT_MAX_BYTES,
   type From,
@@ -77,6 +78,10 @@ export interface InnerTailOptions<V> extends PlainTailOptions<V> {
    * that waits for a round trip in each iteration falls behind a producer of small batches.
    */
   readonly joinsMessages?: boolean | undefined;
+  /** The budget that the tail shares with those of the reader's other partitions. */
+  readonly budget?: ReadBudget | undefined;
+  /** Called when other partitions need the room of the latest array. It should end the loop. */
+  readonly onEvicted?: (() => void) | undefined;
 }
 
 /** The state of one attempt to read the tail from one node. */
@@ -103,6 +108,8 @@ interface Attempt {
   readonly skipsTrimmed: boolean;
   /** True while the program may be told of a skip. An error then ends the loop without a retry. */
   isSkipping?: boolean;
+  /** True if the tail has closed the stream to save memory. */
+  isClosed?: boolean;
 }
 
 interface Unpacked {
@@ -308,7 +315,8 @@ export class TailIterator<V> extends TailLoops<V> {
           this.#options.onServed?.();
           if (this.isDone) return;
         }
-        throw new LogError("UNAVAILABLE", "the node ended the stream");
+        if (!attempt.isClosed) throw new LogError("UNAVAILABLE", "the node ended the stream");
+        retries.reset();
       } catch (thrown) {
         if (attempt.isSkipping === true) throw thrown;
         const error = this.#naming(LogError.from(thrown));
@@ -445,7 +453,7 @@ export class TailIterator<V> extends TailLoops<V> {
     signal: AbortSignal,
     attempt: Attempt,
   ): AsyncGenerator<LogRecord[], void, void> {
-    const { joinsMessages = false, maxBytes = DEFAULT_MAX_BYTES } = this.#options;
+    const { budget, joinsMessages, maxBytes = DEFAULT_MAX_BYTES, onEvicted } = this.#options;
     const from = this.#position ?? 0;
     using stream = new Scope().follow(signal);
 
@@ -474,15 +482,22 @@ export class TailIterator<V> extends TailLoops<V> {
         if (!this.#begun) await this.#begin(first);
         attempt.isSkipping = maySkip = false;
 
+        using claim = budget?.claim(messages, onEvicted);
+        attempt.isClosed = claim?.closesStream === true;
+        if (attempt.isClosed) stream.end(new LogError("CLOSED", "the loop is busy"));
+        if (claim?.granted !== undefined) await within(signal, claim.granted);
+
         const { fault, next, records } = this.#unpack(messages);
         yield records;
         attempt.hasBadAnswer = fault !== undefined;
         if (fault !== undefined) throw fault;
 
-        if (next <= (this.#position ?? 0)) continue;
-        // There are no more records before `next`, which may be the end of the tail.
-        this.#pass(next);
-        yield [];
+        if (next > (this.#position ?? 0)) {
+          // There are no more records before `next`, which may be the end of the tail.
+          this.#pass(next);
+          yield [];
+        }
+        if (attempt.isClosed) return;
       }
     } finally {
       if (joinsMessages) stream.end(new LogError("CLOSED", "the loop has ended"));

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { redirectWarnings, warn } from "../../../src/client/client-warnings.ts";
-import { PartitionReader } from "../../../src/client/groups/partition-reader.ts";
+import { TailIterator } from "../../../src/client/reading/tail.ts";
 import type { Group, GroupOptions, LogRecord } from "../../../src/index.ts";
 import type { Program } from "../../../src/testing/simulated/program.ts";
 import { breakPartition } from "../../support/broken-partition.ts";
@@ -193,12 +193,12 @@ describe("A member of a topic with a corrupt partition", () => {
 });
 
 describe("A member with a backlog of large batches", () => {
-  it("drops what exceeds its budget, and lets no hung partition keep that", async () => {
+  it("takes the budget from a hung partition, which reads its records again", async () => {
     await using setting = await start(3);
     const { client, cluster } = setting;
     const batch = upTo(30_000).map(() => "");
     for (const one of upTo(3)) await client.log(`rides@${one}`).producer().appendBatch(batch);
-    using evict = vi.spyOn(PartitionReader.prototype, "evict");
+    using reads = vi.spyOn(TailIterator.prototype, "arrays");
     const offsets: number[][] = [[], [], []];
     const blocked = Promise.withResolvers<void>();
     let hung: number | undefined;
@@ -211,10 +211,11 @@ describe("A member with a backlog of large batches", () => {
     const options = { concurrency: 2, position: () => undefined };
     void client.log("rides").group("g").workBatches(handler, options);
     await cluster.until(() => offsets.filter(({ length }) => length >= 30_000).length === 2);
-    expect(evict).toHaveBeenCalledTimes(3);
+    expect(reads).toHaveBeenCalledTimes(3);
 
     blocked.resolve();
     await cluster.until(() => offsets.every(({ length }) => length >= 30_000));
     expect(offsets.map((all) => all.every((offset, nth) => offset === nth))).not.toContain(false);
+    expect(reads).toHaveBeenCalledTimes(4);
   });
 });

@@ -1,8 +1,8 @@
 import { describe, expect, vi } from "vitest";
 import { usageChecks } from "../../../src/client/client-warnings.ts";
 import { LogBinding } from "../../../src/client/connection/log-binding.ts";
-import { TailIterator } from "../../../src/client/reading/tail.ts";
 import { codecs, LogError, type LogRecord } from "../../../src/index.ts";
+import type { Channel } from "../../../src/wire/call-network.ts";
 import { alsoOnOpen, createTestCluster } from "../../support/also-on-open.ts";
 import { breakPartition } from "../../support/broken-partition.ts";
 
@@ -200,19 +200,45 @@ describe("The tail of a topic", () => {
     }
     expect([count, values.size, streams.open]).toEqual([48, 48, 0]);
   });
+
+  it("unpacks only the large batches that fit into its budget, unless it merges them", async () => {
+    const { client, cluster, rides } = await started();
+    const batch = Array.from({ length: 30_000 }, () => "");
+    for (const at of [0, 1, 2]) await client.log(`rides@${at}`).producer().appendBatch(batch);
+    let decoded = 0;
+    const counting = { ...codec, decode: () => String(++decoded) };
+
+    const decodedAtEach: number[] = [];
+    for await (const _ of rides.tail({ codec: counting, to: "end" }).batches()) {
+      await cluster.sleep(5000);
+      decodedAtEach.push(decoded);
+    }
+    expect(decodedAtEach).toEqual([30_000, 60_000, 90_000]);
+    expect(await take(rides.tail({ codec, from: { last: 90_000 } }), 1)).toEqual([""]);
+  });
 });
 
+/** Counts the `Tail` calls that the client has neither cancelled nor left. */
 function countStreams() {
-  const { arrays } = TailIterator.prototype as { arrays: TailIterator<unknown>["arrays"] };
-  const spy = vi.spyOn(TailIterator.prototype, "arrays");
-  const streams = { open: 0, [Symbol.dispose]: () => spy.mockRestore() };
-  spy.mockImplementation(async function* (this: TailIterator<unknown>, signal) {
-    streams.open++;
-    try {
-      yield* arrays.call(this, signal);
-    } finally {
-      streams.open--;
-    }
+  const { channel } = LogBinding.prototype as { channel: LogBinding["channel"] };
+  const spy = vi.spyOn(LogBinding.prototype, "channel");
+  const signals = new Set<AbortSignal>();
+  spy.mockImplementation(async function (this: LogBinding, ...args) {
+    const real = await channel.apply(this, args);
+    const serverStream: Channel["serverStream"] = async function* (name, request, signal) {
+      signals.add(signal);
+      try {
+        yield* real.serverStream(name, request, signal);
+      } finally {
+        signals.delete(signal);
+      }
+    };
+    return { unary: real.unary.bind(real), duplex: real.duplex.bind(real), serverStream };
   });
-  return streams;
+  return {
+    get open() {
+      return [...signals].filter(({ aborted }) => !aborted).length;
+    },
+    [Symbol.dispose]: () => spy.mockRestore(),
+  };
 }

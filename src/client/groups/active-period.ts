@@ -23,7 +23,7 @@ export class ActivePeriod {
   delivered: number;
   /** All records before this offset are finished, or were passed over. */
   finished: number;
-  /** No handler has had a record from this offset up to `finished`. */
+  /** The program has received no record from this offset up to `finished`. */
   passedFrom: number;
   /** Whether several handlers may run at once. */
   isConcurrent = false;

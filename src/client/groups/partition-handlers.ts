@@ -140,7 +140,7 @@ export class PartitionHandlers<V> {
     return {
       records: delivery.records,
       handle: async () => (results = await this.#handle(period, delivery)) !== undefined,
-      finish: () => this.#finish(period, delivery, results ?? []),
+      finish: () => this.#finish(period, delivery.records, results ?? []),
     };
   }
 
@@ -174,7 +174,7 @@ export class PartitionHandlers<V> {
   /** Appends the results with the commit of their records. Returns whether these are finished. */
   async #finish(
     period: ActivePeriod,
-    { records, undecodable }: Delivery<V>,
+    records: Delivery<V>["records"],
     results: HandlerResults,
   ): Promise<boolean> {
     const commits = this.#commits;
@@ -191,7 +191,7 @@ export class PartitionHandlers<V> {
       throw thrown;
     }
 
-    if (undecodable === undefined) period.passedFrom = (records.at(-1)?.offset ?? 0) + 1;
+    period.passedFrom = (records.at(-1)?.offset ?? 0) + 1;
     return true;
   }
 

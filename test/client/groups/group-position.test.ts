@@ -232,4 +232,18 @@ describe("A position of the program before an undecodable record", () => {
     void group.work(() => {}, { position: () => at(group, 1) });
     await cluster.until(() => group.committed === 3);
   });
+
+  it("gets the record again after onUndecodable, so that a new codec can read it", async () => {
+    await using setting = await start(1);
+    const { cluster, rides, seen, work } = setting;
+    await rides.producer().appendBatch(["1", "{"]);
+    const old = rides.group("g", { codec: codecs.json(), onUndecodable: () => {} });
+    void old.work(() => {}, { position: () => undefined });
+    await cluster.until(() => old.committed === 2);
+    await old.close();
+
+    work({}, { position: () => at(old, 1) });
+    await cluster.sleep(1000);
+    expect(values(seen)).toEqual(["{"]);
+  });
 });

@@ -14,7 +14,6 @@ import {
   logIdOf,
   unlessAlreadyApplied,
 } from "../connection/calls.ts";
-import { sourceContext } from "../groups/group-source.ts";
 import { checkSeekIsGiven } from "../producer/append-arguments.ts";
 import { startOffset } from "../reading/positions.ts";
 import { checkFrom, type From } from "../reading/read-options.ts";
@@ -261,4 +260,10 @@ async function placesOf(
 function hiddenSource(): LogError {
   const message = "this call needs the right read to the group's source";
   return new LogError("PERMISSION_DENIED", message, { hint: "the nodes' access file gives it" });
+}
+
+/** Returns the context of the log that a group reads, which is `context` unless it is another. */
+function sourceContext(context: ClientContext, name: string | undefined): ClientContext {
+  const source = name === undefined ? context : context.forLog(name);
+  return source.binding.key === context.binding.key ? context : source;
 }

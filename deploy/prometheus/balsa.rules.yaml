@@ -328,7 +328,7 @@ groups:
           fix: >-
             Raise the retention; `balsa group seek NAME --to start
             --log={{ or $labels.topic $labels.log "default" }}{{ if $labels.topic }}
-            --kafka{{ end }}` accepts the loss
+            --kafka{{ end }}` accepts the loss, unless its program stores the position itself
 
       - alert: BalsaGroupWithoutMember
         expr: max by (job, cluster, namespace, log, id, group, topic) (balsa_group_unattended) == 1

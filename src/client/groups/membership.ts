@@ -12,6 +12,9 @@ import type { FirstOffset } from "./group-start.ts";
 import { Lease } from "./lease.ts";
 import { MemberStream } from "./member-stream.ts";
 
+/** A member warns if the leader's answers have come too late for this long. */
+const LATE_ANSWERS_MS = 10_000;
+
 /** What the membership in one partition needs of the member of the whole topic. */
 export interface WholeMember {
   readonly firstOffset: (signal: AbortSignal) => Promise<FirstOffset>;
@@ -97,12 +100,28 @@ export class Membership {
     while (!this.isActive) {
       try {
         if (!this.#isActivated) await this.stream(signal);
-        else await within(signal, (this.#news ??= Promise.withResolvers()).promise);
+        else await this.#untilRenewed(signal);
       } catch (thrown) {
         const isOver = isLimited || signal.aborted || clock.nowMs() >= untilMs;
         if (isOver || !isTransient(LogError.from(thrown))) throw thrown;
         await sleep(scheduler, policy.maxMs, signal);
       }
+    }
+  }
+
+  async #untilRenewed(signal: AbortSignal): Promise<void> {
+    const { background, mistakes } = this.partition.home;
+    const group = `the group ${JSON.stringify(this.partition.name)}`;
+    const text = "begins no record: the leader answers after its lease has ended; raise leaseMs";
+    const cancel = background.after(LATE_ANSWERS_MS, () =>
+      mistakes?.report(group, text, () => text),
+    );
+    try {
+      while (this.#isActivated && !this.lease.isHeld) {
+        await within(signal, (this.#news ??= Promise.withResolvers()).promise);
+      }
+    } finally {
+      cancel();
     }
   }
 

@@ -5,6 +5,7 @@ import { Semaphore } from "../../common/semaphore.ts";
 import type { ClientContext } from "../connection/calls.ts";
 import { ReadBudget } from "../reading/read-budget.ts";
 import type { Appendable, LogRecord } from "../record.ts";
+import { TimeSlice } from "../time-slice.ts";
 import { PartitionFailures } from "../topics/partition-failures.ts";
 import type { GroupOptions } from "./group-api.ts";
 import type { GroupPartitions } from "./group-partitions.ts";
@@ -34,6 +35,7 @@ export class GroupRun<V> {
   readonly consumer: Consumer<V>;
   /** A handler holds a permit while it runs. */
   readonly permits: Semaphore;
+  readonly slice: TimeSlice;
   readonly budget: ReadBudget;
   readonly failures: PartitionFailures;
   /** How many partitions have unfinished records. They share the lead over a slow handler. */
@@ -54,6 +56,7 @@ export class GroupRun<V> {
     this.options = options;
     this.consumer = consumer;
     this.permits = new Semaphore(consumer.concurrency);
+    this.slice = new TimeSlice(this.topic);
     this.budget = new ReadBudget(this.topic);
     this.failures = new PartitionFailures(this.topic, consumer);
 
@@ -64,6 +67,12 @@ export class GroupRun<V> {
   /** Aborts when the run is stopped, or has failed. */
   get signal(): AbortSignal {
     return this.#scope.signal;
+  }
+
+  /** Lets the event loop run first, or the handlers of all partitions could block it in a row. */
+  handlerEnded(): void {
+    if (this.slice.isOver) void this.slice.next().then(() => this.permits.release());
+    else this.permits.release();
   }
 
   stop(): void {

@@ -116,14 +116,13 @@ export class HandlerPool<V> {
   }
 
   async #handle(task: Task, first: number): Promise<void> {
-    const { permits } = this.#run;
     const hasBegun =
-      (permits.tryAcquire() && this.#begin(first)) ||
+      (this.#run.permits.tryAcquire() && this.#begin(first)) ||
       (await this.#admissions.run(() => this.#admit(first)));
     if (!hasBegun) return this.#endAt(first);
 
     if (!(await task.handle())) this.#endAt(first);
-    permits.release();
+    this.#run.handlerEnded();
     if (--this.#running === 0) this.#onIdle?.();
   }
 

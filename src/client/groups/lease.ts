@@ -6,6 +6,8 @@ export class Lease {
   readonly #durationMs: number;
   readonly #context: Pick<ClientContext, "background" | "clock">;
   #endMs = -Infinity;
+  /** The end for which a late timer has already waited. */
+  #awaitedEndMs: number | undefined;
   #onEnd: (() => void) | undefined;
   #cancelTimer: Cancel | undefined;
 
@@ -31,12 +33,20 @@ export class Lease {
     this.#cancelTimer = undefined;
   }
 
-  #watch(): void {
+  /**
+   * A process that was blocked runs its timers before it reads the leader's answers. So a late
+   * timer waits as long again, for at most one lease. No handler begins meanwhile.
+   */
+  #watch(delayMs = this.#endMs - this.#context.clock.nowMs()): void {
     const { background, clock } = this.#context;
-    this.#cancelTimer ??= background.after(Math.ceil(this.#endMs - clock.nowMs()), () => {
+    this.#cancelTimer ??= background.after(Math.ceil(delayMs), () => {
       this.#cancelTimer = undefined;
-      if (this.isHeld) this.#watch();
-      else this.#onEnd?.();
+      const lateMs = clock.nowMs() - this.#endMs;
+      if (lateMs < 0) return this.#watch();
+      if (this.#awaitedEndMs === this.#endMs) return this.#onEnd?.();
+
+      this.#awaitedEndMs = this.#endMs;
+      this.#watch(Math.min(lateMs, this.#durationMs));
     });
   }
 }

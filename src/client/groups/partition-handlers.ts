@@ -234,8 +234,11 @@ export class PartitionHandlers<V> {
 
     const release = async (): Promise<void> => {
       if (onRevoked !== undefined) {
+        const { period } = this.#membership;
         run.revocations++;
         await onRevoked(this.#partitionNumber).catch((thrown: unknown) => {
+          // The callback cannot know that its commit comes too late.
+          if (isFenced(thrown) && (period?.isOver ?? true)) return;
           if (!isCutOff || !(thrown instanceof LogError && isTransient(thrown))) run.fail(thrown);
         });
         run.revocations--;

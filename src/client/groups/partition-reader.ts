@@ -5,7 +5,6 @@ import type { TailResponse } from "../../wire/messages/log-messages.ts";
 import { maxBytesOfPartition } from "../reading/read-options.ts";
 import { TailIterator } from "../reading/tail.ts";
 import { decodeInPlace, type LogRecord } from "../record.ts";
-import { TimeSlice } from "../time-slice.ts";
 import { seekCommand } from "./group-partitions.ts";
 import type { GroupRun } from "./group-run.ts";
 import type { Membership } from "./membership.ts";
@@ -55,9 +54,8 @@ export class PartitionReader<V> {
 
   /** Yields the records until `stop` aborts. An error comes after all records before it. */
   async *deliveries(stop: AbortSignal): AsyncGenerator<Delivery<V>, void, void> {
-    const { consumer, options, topic } = this.#run;
+    const { consumer, options, slice, topic } = this.#run;
     const { codec } = options;
-    const slice = new TimeSlice(topic);
     using scope = new Scope().follow(stop).follow(topic.closing);
 
     try {

@@ -1,6 +1,8 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { redirectWarnings, warn } from "../../../src/client/client-warnings.ts";
+import { Lease } from "../../../src/client/groups/lease.ts";
 import { TailIterator } from "../../../src/client/reading/tail.ts";
+import { TimeSlice } from "../../../src/client/time-slice.ts";
 import type { Group, GroupOptions, LogRecord } from "../../../src/index.ts";
 import type { Program } from "../../../src/testing/simulated/program.ts";
 import { breakPartition } from "../../support/broken-partition.ts";
@@ -169,6 +171,63 @@ describe("A member whose lease may have ended", () => {
     await cluster.sleep(1000);
 
     expect(events).toEqual([...before, "revoked"]);
+  });
+
+  it("keeps its partition after a pause in which it was not replaced", async () => {
+    await using setting = await member();
+    const { cluster, events, program } = setting;
+
+    program.current.process.pause();
+    await cluster.sleep(3500);
+    program.current.process.resume();
+    await cluster.until(() => events.includes(20));
+
+    expect(events).not.toContain("revoked");
+  });
+
+  it("hears of that after a pause in which it has lost its link", async () => {
+    await using setting = await member();
+    const { cluster, cut, events, program } = setting;
+
+    program.current.process.pause();
+    cut(true);
+    const before = [...events];
+    await cluster.sleep(60_000);
+    program.current.process.resume();
+    await cluster.sleep(3100);
+
+    expect(events).toEqual([...before, "revoked"]);
+  });
+
+  it("warns if every answer of the leader comes too late", async () => {
+    await using setting = await start(1);
+    const { cluster, fill, work } = setting;
+    using warnings = collectWarnings();
+    using _ = vi.spyOn(Lease.prototype, "renew").mockReturnValue();
+    await fill("a", 1);
+
+    work({ leaseMs: 100 });
+    await cluster.sleep(30_000);
+    expect([...warnings]).toEqual([expect.stringContaining("raise leaseMs")]);
+  });
+});
+
+describe("Handlers that block the event loop", () => {
+  it("let it run between two partitions, so that heartbeats are sent", async () => {
+    await using setting = await start(4);
+    const { cluster, fill, rides } = setting;
+    await fill("a", 1);
+    using _isOver = vi.spyOn(TimeSlice.prototype, "isOver", "get").mockReturnValue(true);
+    using _next = vi.spyOn(TimeSlice.prototype, "next").mockImplementation(() => cluster.sleep(1));
+    const times: number[] = [];
+
+    void rides.group("g").work(async () => {
+      // The other partitions line up behind the first handler.
+      if (times.length === 0) await cluster.sleep(500);
+      times.push(cluster.nowMs);
+    });
+    await cluster.until(() => times.length === 4);
+    expect(new Set(times).size).toBe(4);
   });
 });
 

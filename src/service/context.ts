@@ -187,14 +187,9 @@ export class OpenCalls {
     return this.#needLeader.size > 0;
   }
 
-  /** Ends one call. */
-  abort(signal: AbortSignal, error: LogError): void {
-    this.#controllers.get(signal)?.abort(error);
-  }
-
   /** Ends the calls that need a leader. */
   leaderLost(error: LogError): void {
-    for (const signal of this.#needLeader) this.abort(signal, error);
+    for (const signal of this.#needLeader) this.#controllers.get(signal)?.abort(error);
     this.#needLeader.clear();
   }
 

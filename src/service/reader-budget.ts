@@ -251,6 +251,11 @@ export class ReaderShare {
     this.queued(-bytes);
   }
 
+  /** Notes that the reader has taken some bytes, although the amount is the same. */
+  moved(): void {
+    this.#report();
+  }
+
   evict(): void {
     this.close();
     this.#reset();

@@ -77,6 +77,19 @@ describe("The budget of all readers", () => {
     expect(readers.evicted.map((share) => stalled.indexOf(share))).toEqual([4, 0]);
   });
 
+  it("does not end a reader that takes its record piece by piece", () => {
+    const readers = new Readers();
+    readers.fill(7);
+    const moving = readers.add(MIB);
+    for (let piece = 0; piece < 20; piece++) {
+      readers.fill(1);
+      readers.tick(5);
+      moving.moved();
+    }
+    expect(readers.evicted.length).toBeGreaterThan(8);
+    expect(readers.evicted).not.toContain(moving);
+  });
+
   it("keeps counting what a blocked connection holds, and serves the others", () => {
     const readers = new Readers();
     readers.isBlocked = true;

@@ -130,9 +130,9 @@ export class MergedPages implements Disposable {
     this.#wake?.();
   }
 
-  /** Ends the tails. One that waits for records ends when its own signal aborts. */
+  /** Drops the pages, and ends the tails. One that waits for records ends at its own signal. */
   [Symbol.dispose](): void {
-    for (const { pages } of this.#lanes) pages.return().catch(() => undefined);
+    for (const { pages } of this.#lanes.splice(0)) pages.return().catch(() => undefined);
   }
 }
 

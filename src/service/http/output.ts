@@ -1,13 +1,12 @@
-import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { DEFAULT_LOG } from "../../common/log-id.ts";
 import type { Cancel, Scheduler } from "../../common/platform.ts";
+import { within } from "../../common/scope.ts";
 import { jsonLine } from "../../common/text/json-line.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
-import { readHeaders } from "../../wire/records/header-map.ts";
-import { recordJson } from "../../wire/records/record-lines.ts";
 import { EVENTS_TYPE, LINES_TYPE } from "./headers.ts";
 import { closeAfter } from "./persistence.ts";
+import { recordText } from "./record-text.ts";
 
 /**
  * How often an event stream sends a comment, so that a reader can tell a quiet log from a lost
@@ -16,6 +15,11 @@ import { closeAfter } from "./persistence.ts";
 export const HEARTBEAT_MS = 10_000;
 /** How long an `EventSource` waits before it reconnects. */
 const RECONNECT_MS = 1_000;
+
+/** Text is sent when it has this many characters. */
+const GATHERED_LENGTH = 32 << 10;
+/** The most that a connection gets at once. It keeps that much after its reader was ended. */
+const PIECE_BYTES = 64 << 10;
 
 /** The headers of every response. They stop other sites from reading or embedding it. */
 export const SAFE_HEADERS = {
@@ -32,10 +36,18 @@ export interface Run {
   readonly records: readonly LogRecord[];
 }
 
+/** The reader to which an output writes. */
+export interface OutputReader {
+  /** Aborts when the read has ended. */
+  readonly signal: AbortSignal;
+  /** Receives the bytes of text that wait in memory, each time that the reader has taken some. */
+  holdText(bytes: number): void;
+}
+
 /** Writes records as lines of JSON or as events, at the pace of the reader. */
 export class RecordOutput {
   readonly #response: ServerResponse;
-  readonly #signal: AbortSignal;
+  readonly #reader: OutputReader;
   /** The scheduler for heartbeats. If it is set, the output is events, and otherwise JSON lines. */
   readonly #scheduler: Scheduler | undefined;
   /**
@@ -49,10 +61,14 @@ export class RecordOutput {
   #hasSkipped = false;
   /** How many more records `limit` allows. Event ids carry it across a reconnection. */
   #left: number;
+  /** The text that is gathered for the next write. */
+  #text = "";
+  /** While this is true, the response may be in the middle of a record. */
+  #isWriting = false;
 
   constructor(
     response: ServerResponse,
-    signal: AbortSignal,
+    reader: OutputReader,
     scheduler: Scheduler | undefined,
     logId = DEFAULT_LOG.id,
     limit = Number.POSITIVE_INFINITY,
@@ -60,7 +76,7 @@ export class RecordOutput {
     this.#left = limit;
     this.#ofLog = logId === DEFAULT_LOG.id ? "" : `@${logId}`;
     this.#response = response;
-    this.#signal = signal;
+    this.#reader = reader;
     this.#scheduler = scheduler;
   }
 
@@ -87,17 +103,43 @@ export class RecordOutput {
   }
 
   /**
-   * Writes the records, and resolves when the response has room for more.
+   * Writes the records, and resolves when the connection has taken them.
    * @param showsPartition whether each record says which partition it is from
    */
   async write(runs: readonly Run[], showsPartition: boolean): Promise<void> {
-    let text = "";
+    this.#isWriting = true;
     for (const { index, partition, records } of runs) {
-      const shown = showsPartition ? partition : undefined;
-      for (const record of records) text += this.#formatRecord(record, index, shown);
+      for (const record of records) {
+        this.#text += this.#beginRecord(record, index);
+        for (const part of recordText(record, showsPartition ? partition : undefined)) {
+          this.#text += part;
+          if (this.#text.length >= GATHERED_LENGTH) await this.#flush();
+        }
+        this.#text += this.#scheduler === undefined ? "\n" : "\n\n";
+      }
     }
-    if (text.length === 0 || this.#response.write(text)) return;
-    await once(this.#response, "drain", { signal: this.#signal });
+
+    if (this.#text.length > 0) await this.#flush();
+    this.#isWriting = false;
+  }
+
+  async #flush(): Promise<void> {
+    const [bytes, reader] = [Buffer.from(this.#text), this.#reader];
+    this.#text = "";
+
+    for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
+      reader.holdText(bytes.length);
+      reader.signal.throwIfAborted();
+
+      // A view would keep all the bytes in the connection.
+      const view = bytes.subarray(at, at + PIECE_BYTES);
+      const piece = view.length === bytes.length ? bytes : Buffer.from(view);
+      const taken = Promise.withResolvers<void>();
+      // After an error the response closes, which aborts the signal.
+      this.#response.write(piece, (error) => error || taken.resolve());
+      await within(reader.signal, taken.promise);
+    }
+    reader.holdText(0);
   }
 
   /** Notes that the reader needs no further record of a partition before the offset `next`. */
@@ -107,14 +149,13 @@ export class RecordOutput {
     this.#hasSkipped = true;
   }
 
-  #formatRecord(record: LogRecord, index: number, partition: number | undefined): string {
-    const fields = recordJson(printed(record));
-    const json = jsonLine(partition === undefined ? fields : { partition, ...fields });
+  /** Moves the reader's position past a record, and returns what comes before the record's JSON. */
+  #beginRecord({ offset }: LogRecord, index: number): string {
     this.#left--;
-    if (this.#scheduler === undefined) return `${json}\n`;
+    if (this.#scheduler === undefined) return "";
 
-    this.#offsets[index] = record.offset;
-    return `id: ${this.#nextId()}\ndata: ${json}\n\n`;
+    this.#offsets[index] = offset;
+    return `id: ${this.#nextId()}\ndata: `;
   }
 
   #nextId(): string {
@@ -146,20 +187,21 @@ export class RecordOutput {
   }
 
   #beat(scheduler: Scheduler): void {
-    if (this.#signal.aborted) return;
+    if (this.#reader.signal.aborted) return;
 
     let cancel: Cancel;
     const beatLater = (): void => {
       cancel = scheduler.after(HEARTBEAT_MS, () => {
         // A response that has ended stays open until a slow reader has received all of it.
         const { writableEnded, writableNeedDrain } = this.#response;
-        if (!writableEnded && !writableNeedDrain) this.#response.write(this.#heartbeat());
+        const isFree = !writableEnded && !writableNeedDrain && !this.#isWriting;
+        if (isFree) this.#response.write(this.#heartbeat());
         beatLater();
       });
     };
 
     beatLater();
-    this.#signal.addEventListener("abort", () => cancel(), { once: true });
+    this.#reader.signal.addEventListener("abort", () => cancel(), { once: true });
   }
 }
 
@@ -199,15 +241,4 @@ export function abortResponse(response: ServerResponse): void {
   // nginx would drop the records that arrive together with the invalid chunk.
   if (chunkedEncoding && req.httpVersion !== "1.0") socket?.write("!CORRUPT\r\n");
   socket?.destroySoon();
-}
-
-function printed(record: LogRecord) {
-  const { key, value, headers, producerId: id, producerEpoch, producerSequence } = record;
-  return {
-    ...record,
-    key: key === undefined ? null : key,
-    value: value === undefined ? null : value,
-    headers: readHeaders(headers),
-    producer: id === 0 ? undefined : { id, epoch: producerEpoch, sequence: producerSequence },
-  };
 }

@@ -7,6 +7,7 @@ import { bytesForRecords, endWaitMs, lostBeginning, startOfLast } from "../../wi
 import type { ServiceContext } from "../context.ts";
 import { getKey } from "../keys.ts";
 import { lastOfKey, lastRecords } from "../last-of-key.ts";
+import { typedSize } from "../read.ts";
 import type { ReaderShare } from "../reader-budget.ts";
 import { tailMessages } from "../tail.ts";
 import type { Query } from "./query.ts";
@@ -20,11 +21,6 @@ const LOCAL_TAIL = {
   rawFrames: false,
 } as const;
 
-export const TOO_SLOW = new LogError(
-  "BACKPRESSURE",
-  "the node needs the memory of this slow reader",
-);
-
 interface PartitionReadOptions {
   /** Its `from` is the place in this partition. */
   readonly query: Query;
@@ -32,6 +28,7 @@ interface PartitionReadOptions {
   readonly follows: boolean;
   readonly pageBytes: number;
   readonly call: Pick<ServerCall, "cancelled" | "onClose">;
+  readonly share: ReaderShare;
 }
 
 /** Where a read begins. It sends the record `first`, and then those from `from` on. */
@@ -56,7 +53,7 @@ export class PartitionRead {
   readonly #follows: boolean;
   readonly #pageBytes: number;
   readonly #share: ReaderShare;
-  #start: ReadStart = { from: 0, highWatermark: 0 };
+  #start: Omit<ReadStart, "first"> = { from: 0, highWatermark: 0 };
   /** The offset at which the read ends (exclusive). It is infinite while no end is known. */
   #end = Number.POSITIVE_INFINITY;
   /** The time in the query parameter `to`. It is cleared once it has been converted to `#end`. */
@@ -67,7 +64,8 @@ export class PartitionRead {
   #startMs: number | undefined;
   #position = 0;
 
-  constructor(context: ServiceContext, { call, follows, pageBytes, query }: PartitionReadOptions) {
+  constructor(context: ServiceContext, options: PartitionReadOptions) {
+    const { call, follows, pageBytes, query, share } = options;
     this.#context = context;
     this.#query = query;
     this.#follows = follows;
@@ -75,8 +73,7 @@ export class PartitionRead {
     this.#startMs = query.startMs;
 
     this.signal = context.calls.track(call, follows ? "tail" : undefined);
-    const reset = () => context.calls.abort(this.signal, TOO_SLOW);
-    this.#share = context.readers.shareOf({ ...call, reset });
+    this.#share = share;
   }
 
   /** The offset at which the read begins. */
@@ -113,7 +110,7 @@ export class PartitionRead {
   async open(): Promise<void> {
     const needsLeader = this.#follows && this.#query.consistency === "linearizable";
     if (needsLeader) this.#context.calls.needLeader(this.signal);
-    const start = await this.#findStart();
+    const { first, ...start } = await this.#findStart();
     if (!this.#follows && start.from > start.highWatermark) {
       throw new LogError(
         "OFFSET_BEYOND_END",
@@ -125,10 +122,14 @@ export class PartitionRead {
     if (!this.#follows) this.#end = Math.min(this.#end, start.highWatermark);
     this.#start = start;
     this.#position = start.from;
-    this.newest = start.first;
+    this.newest = first;
+    if (first !== undefined) this.#share.holdRead(typedSize(first));
   }
 
-  /** Yields the records up to the end of the read. The first page may be empty. */
+  /**
+   * Yields the records up to the end of the read. The first page may be empty, and each is valid
+   * only until the next one is asked for.
+   */
   async *pages(): Pages {
     const { clock, scheduler } = this.#context;
     while (this.#follows && this.#endMs !== undefined) {
@@ -147,15 +148,37 @@ export class PartitionRead {
   }
 
   async *#tail(signal: AbortSignal): Pages {
-    const { from, highWatermark } = this.#start;
-    const { from: wanted, key, limit } = this.#query;
+    const { highWatermark } = this.#start;
+    const { key, limit } = this.#query;
     const end = this.#end < Infinity ? { toOffset: this.#end, asOf: highWatermark } : undefined;
     // A search for a key reads many records for each that it returns.
     const count = key === undefined ? Math.max(1, limit) : Infinity;
     const maxBytes = Math.min(this.#pageBytes, bytesForRecords(count));
     const tail = { ...LOCAL_TAIL, ...end, maxBytes, fromOffset: this.#position, key };
-    for await (const { message } of tailMessages(this.#context, tail, this.#share, signal)) {
-      if (wanted === "start" && from > 0 && message.keyIndexed === true) {
+    const messages = tailMessages(this.#context, tail, this.#share, signal);
+
+    try {
+      for (;;) {
+        const hasNewest = this.newest !== undefined;
+        const page = await this.#nextPage(messages);
+        yield page;
+
+        // A waiting generator keeps its last value, so every idle stream would keep its last read.
+        page.length = 0;
+        if (hasNewest) this.#share.holdRead(0);
+        if (this.isAtEnd) return;
+      }
+    } finally {
+      await messages.return(undefined as never);
+      this.#share.holdRead(0);
+    }
+  }
+
+  async #nextPage(messages: ReturnType<typeof tailMessages>): Promise<LogRecord[]> {
+    const { from, highWatermark } = this.#start;
+    for (;;) {
+      const { message } = (await messages.next()).value;
+      if (this.#query.from === "start" && from > 0 && message.keyIndexed === true) {
         throw lostBeginning(from, `from=${from}`);
       }
 
@@ -168,13 +191,12 @@ export class PartitionRead {
       const records = this.newest === undefined ? selected : [this.newest, ...selected];
       this.newest = undefined;
       this.#position = message.nextOffset;
-      yield records;
-      if (this.isAtEnd) return;
+      return records;
     }
   }
 
   /** Returns the records of a message that lie between the query parameters `from` and `to`. */
-  #select({ records }: TailResponse): readonly LogRecord[] {
+  #select({ records }: TailResponse): LogRecord[] {
     const [startMs = 0, endMs = Number.POSITIVE_INFINITY] = [this.#startMs, this.#endMs];
     const late = records.find(({ timestamp }) => timestamp >= endMs);
     this.#end = Math.min(this.#end, late?.offset ?? this.#end);

@@ -52,12 +52,12 @@ describe("A stored record with many headers", () => {
 
     const pages = [...recordPages(frameBytes(answer), Offset(0), MAX_READ_BYTES)];
     const record = pages[0]?.records[0] as LogRecord;
-    const [decoded, copied] = [new KeptRecords(1 << 20), new KeptRecords(1 << 20)];
+    const [decoded, copied] = [new KeptRecords(), new KeptRecords()];
     decoded.add(record);
     copied.add(copyOf(record));
 
     expect(pages.map(({ records }) => records[0]?.headers.length)).toEqual([20_000, 20_000]);
     expect(pages[0]?.heldBytes).toBeGreaterThan(3e6);
-    expect([decoded.isFull, copied.isFull]).toEqual([true, false]);
+    expect([decoded.bytes >= 1 << 20, copied.bytes >= 1 << 20]).toEqual([true, false]);
   });
 });

@@ -24,7 +24,10 @@ export const NODE_LIMITS = {
    * twice as much memory, because a message is copied when it is encoded.
    */
   readerBytes: 64 << 20,
-  /** The concurrent log reads for those readers. A read in progress has no size to count yet. */
+  /**
+   * The concurrent log reads for those readers, and separately those of all queues. A read in
+   * progress has no size to count yet.
+   */
   reads: 16,
 
   /**
@@ -42,6 +45,8 @@ export const NODE_LIMITS = {
    * may use the same amount again for the records of its unfinished jobs.
    */
   jobRecordBytes: 1 << 20,
+  /** The memory for such records, for all queues together. */
+  queueRecordBytes: 48 << 20,
   /**
    * The jobs that all queues on the node have read but not finished. Above this, further jobs stay
    * unread in their logs.
@@ -166,6 +171,7 @@ export function fitToMemory(limits: NodeLimits, memoryBytes = Infinity): NodeLim
     pendingBytes: Math.min(limits.pendingBytes, scaled(NODE_LIMITS.pendingBytes)),
     readerBytes: scaled(limits.readerBytes),
     reads: scaled(limits.reads),
+    queueRecordBytes: scaled(limits.queueRecordBytes),
     kafkaMemoryBytes: scaled(limits.kafkaMemoryBytes),
     kafkaReads: scaled(limits.kafkaReads),
   };

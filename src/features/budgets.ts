@@ -9,11 +9,13 @@ import { DEFAULT_REMOTE_CACHE_BYTES } from "../storage/remote/block-cache.ts";
 import { CleaningQueue } from "./cleaning-queue.ts";
 import { type KeyBudgets, keyBudgets } from "./keys/key-budgets.ts";
 import { JobBudget } from "./queues/job-budget.ts";
+import { RecordBudget } from "./queues/record-budget.ts";
 
 /** The resources that all logs of a node share, with those that only features use. */
 export class NodeBudgets extends ReplicaBudgets {
   readonly keys: KeyBudgets = keyBudgets(this.limits);
   readonly jobs: JobBudget = new JobBudget(this.limits.openJobs);
+  readonly jobRecords: RecordBudget;
   readonly decrypted: Budget = new Budget(this.limits.decryptedBytes);
   readonly remoteCache: Budget;
   readonly cleaning: CleaningQueue;
@@ -27,6 +29,7 @@ export class NodeBudgets extends ReplicaBudgets {
 
   constructor(options: BudgetOptions, deps: BudgetDependencies) {
     super(options, deps);
+    this.jobRecords = new RecordBudget(this.limits, deps.scheduler);
     this.cleaning = new CleaningQueue(options.cleanerThreads);
     this.remoteCache = new Budget(options.remoteCacheBytes ?? DEFAULT_REMOTE_CACHE_BYTES);
   }

@@ -1,5 +1,6 @@
 // What the nodes must survive. Each load throws if an answer is wrong.
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "../../src/index.ts";
 import { encodeRecordBatch, NULL_HEADER_VALUE } from "../../src/wire/records/record-batch.ts";
@@ -82,6 +83,21 @@ const stalling = (name: DoorName): Load => ({
   },
 });
 
+/** A healthy reader must get all records meanwhile. */
+const stallingAtLargeRecords = (callers: number, perBatch: number): Load => ({
+  name: `${callers} readers that stall at batches of ${perBatch} records of 1 MB, by http`,
+  nodes: 1,
+  async run(cluster) {
+    const [producer, batch, end] = [cluster.client.producer(), values(perBatch, 1e6), 12];
+    for (let offset = 0; offset < end; offset += perBatch) await producer.appendBatch(batch);
+
+    await through(cluster, "http", 1, async (healthy) => {
+      await times(callers, async () => healthy.stall?.());
+      assert.equal(await healthy.readAll?.(end), end);
+    });
+  },
+});
+
 const appending = (
   name: DoorName,
   writers: number,
@@ -111,12 +127,17 @@ const emptyOutcomes: Load = {
   },
 };
 
-/** Runs the jobs of the default log until `count` are done. */
-async function work(client: Client, count: number): Promise<void> {
+/** Runs the jobs of a log until `count` are done. */
+async function work(
+  log: Pick<Client, "queue">,
+  count: number,
+  name = "jobs",
+  concurrency = 64,
+): Promise<void> {
   const done = new AbortController();
   let left = count;
   const handle = (): void => void (--left === 0 && done.abort());
-  await client.queue("jobs").work(handle, { concurrency: 64, signal: done.signal });
+  await log.queue(name).work(handle, { concurrency, signal: done.signal });
 }
 
 /** Reads all `count` records through each door that decodes them, and runs them as jobs. */
@@ -153,6 +174,8 @@ export const LOADS: readonly Load[] = [
   ...[...STREAMING, "page" as const].map(paging),
   ...STREAMING.map(exporting),
   ...STREAMING.map(stalling),
+  stallingAtLargeRecords(100, 1),
+  stallingAtLargeRecords(60, 4),
   ...STREAMING.map((name) => appending(name, 8, 64, 16 << 10, 20)),
   ...STREAMING.map((name) => appending(name, 8, BATCH_RECORDS, 30, 2)),
   ...STREAMING.map((name) => appending(name, 20, 40, 100_000, 5)),
@@ -176,6 +199,49 @@ export async function useLogs(cluster: LimitedCluster, count: number): Promise<v
   await cluster.restart();
   await cluster.survives(use(2));
 }
+
+/** Creates a topic in which each partition has jobs of these sizes. */
+async function topicOfJobs(client: Client, partitions: number, sizes: readonly number[]) {
+  await client.logs.create("jobs", {}, { partitions });
+  for (let at = 0; at < partitions; at++) {
+    const producer = client.log(`jobs@${at}`).producer();
+    for (const bytes of sizes) await producer.append({ value: Buffer.alloc(bytes, "x") });
+  }
+  return client.log("jobs");
+}
+
+const largeJobs = (perPartition: number, concurrency: number): Load => ({
+  name: `3 queues on 64 partitions, with ${64 * perPartition} jobs of 1 MB, ${concurrency} at once`,
+  nodes: 1,
+  async run({ client }) {
+    const topic = await topicOfJobs(client, 64, Array(perPartition).fill(1e6));
+    await times(3, (at) => work(topic, 64 * perPartition, `queue-${at}`, concurrency));
+  },
+});
+
+/** Each partition deals its small job, and reads the large one ahead while the workers are busy. */
+const busyWorkers: Load = {
+  name: "24 queues on 16 partitions, whose jobs of 1 MB wait for busy workers",
+  nodes: 1,
+  async run({ client }) {
+    const [queues, concurrency] = [24, 16];
+    const topic = await topicOfJobs(client, concurrency, [1, 1e6]);
+
+    const done = new AbortController();
+    const allBusy = once(done.signal, "abort");
+    let free = queues * concurrency;
+    const handle = async (): Promise<void> => {
+      // Nothing tells when the last partition has read ahead.
+      if (--free === 0) await sleep(1000).then(() => done.abort());
+      await allBusy;
+    };
+    const options = { concurrency, signal: done.signal };
+    await times(queues, (at) => topic.queue(`queue-${at}`).work(handle, options));
+  },
+};
+
+/** These hold for the row of the manual's table that has 100 logs. */
+export const QUEUE_LOADS: readonly Load[] = [largeJobs(3, 1), largeJobs(1, 64), busyWorkers];
 
 /** Writes `count` keys, compacts them, and reads them all after a restart. */
 export async function useKeys(cluster: LimitedCluster, count: number): Promise<void> {

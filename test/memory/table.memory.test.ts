@@ -6,7 +6,7 @@ import { PreviousRelease } from "../support/previous-release.ts";
 import { CROWDED_INPUT } from "./crowded-input.ts";
 import { LimitedCluster } from "./limited-cluster.ts";
 import { LimitedProcess } from "./limited-process.ts";
-import { appendHeaderJobs, LOADS, readAndWork, useKeys, useLogs } from "./loads.ts";
+import { appendHeaderJobs, LOADS, QUEUE_LOADS, readAndWork, useKeys, useLogs } from "./loads.ts";
 
 /** The last release that accepted records with any number of headers. */
 const RELEASE_0_11 = "060957ad";
@@ -66,6 +66,13 @@ describe("The other rows hold", () => {
     await cluster.start();
     // The default log is one of them.
     await useLogs(cluster, logs - 1);
+    expect(reportKills(test, cluster)).toBe(0);
+  });
+
+  it.for(QUEUE_LOADS)("for $name", async (load, test) => {
+    await using cluster = await LimitedCluster.plan(load.nodes, planned(100, "few"));
+    await cluster.start();
+    await cluster.survives(load.run(cluster));
     expect(reportKills(test, cluster)).toBe(0);
   });
 

@@ -5,10 +5,6 @@ import {
 } from "../../common/limits.ts";
 import type { Queue, QueueTable } from "../../statemachine/queues.ts";
 
-/** This many queues with workers get caches of the full size. */
-const FULL_CACHES = 8;
-/** With a smaller cache, a queue would read the same batch too often. */
-const MIN_CACHE_BYTES = 32 << 10;
 /** The most that a running job takes in a checkpoint, without its error text. */
 export const RUNNING_JOB_BYTES = 300;
 /** A queue may always run this many jobs, so that other queues cannot stop it. */
@@ -46,18 +42,10 @@ interface State {
 export class JobBudget {
   /** The replicated state of each log that runs on this node. */
   readonly states = new Set<State>();
-  /** The queues that have workers on this node, and so cache the records of their jobs. */
-  readonly caching = new Set<object>();
   readonly #limit: number;
 
   constructor(limit: number) {
     this.#limit = limit;
-  }
-
-  /** Returns the size of a new cache of records. It is the smaller, the more queues have one. */
-  cacheBytes(fullBytes: number): number {
-    const share = Math.floor((FULL_CACHES * fullBytes) / this.caching.size);
-    return Math.min(fullBytes, Math.max(MIN_CACHE_BYTES, share));
   }
 
   /**

@@ -138,6 +138,7 @@ export class JobDispatcher {
       queue: this.#queue,
       name: this.#name,
       signal: this.#life.signal,
+      budget: this.#context.budgets.jobRecords,
       room: () => Math.max(0, this.#maxOpenJobs - this.#queue.jobs.size),
       append: (plan) => {
         const next = () => {
@@ -348,11 +349,9 @@ export class JobDispatcher {
       return this.#stopReading();
     }
 
-    const { jobs, limits } = this.#context.budgets;
-    jobs.caching.add(this);
     const records: JobRecords =
       this.#records ??
-      new JobRecords(this.#queue, this.#reader, jobs.cacheBytes(limits.jobRecordBytes), {
+      new JobRecords(this.#queue, this.#reader, this.#context.budgets.jobRecords, {
         scheduler: this.#context.scheduler,
         unexpected: this.#context.unexpected,
         ended: () => this.#wake(),
@@ -376,7 +375,6 @@ export class JobDispatcher {
   #stopReading(): void {
     this.#records?.close();
     this.#records = undefined;
-    this.#context.budgets.jobs.caching.delete(this);
   }
 }
 

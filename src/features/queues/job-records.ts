@@ -4,14 +4,16 @@ import { ENCRYPTED_FLAG, type Frame, type FrameBlock } from "../../common/frame.
 import type { Scheduler } from "../../common/platform.ts";
 import { Scope, within } from "../../common/scope.ts";
 import type { ReadApi } from "../../replica/reads/read-api.ts";
+import { bytesOfRun } from "../../replica/reads/record-source.ts";
 import { type Queue, stateOf } from "../../statemachine/queues.ts";
 import type { LogRecord } from "../../wire/messages/log-messages.ts";
 import { iterateFrames, recordsFrom, selectOffset } from "../../wire/records/frame-records.ts";
+import { JobCache } from "./job-cache.ts";
 import type { JobKeys } from "./job-keys.ts";
 import type { JobSchedule } from "./job-schedule.ts";
-import { copyOf, type KeptRecord, KeptRecords, packed, unpacked } from "./kept-records.ts";
 import type { SourceReader } from "./queues-api.ts";
 import { ReadLoop, type ReadLoopDependencies } from "./read-loop.ts";
+import type { RecordBudget } from "./record-budget.ts";
 
 /**
  * The sizes in bytes of two kinds of reads: one prefetches the records of new jobs, and the other
@@ -38,14 +40,15 @@ const QUIET_MS = 5000;
  * repeats its check for a lagging replica sooner, because workers may be waiting for jobs.
  */
 const ASK_AGAIN_MS = 100;
-/** A sent record serves a retry for at most this long, because a compaction may drop it. */
-const SENT_KEPT_MS = 1000;
 
 /** What the leader knows about the records of a queue's jobs. */
 export interface KnownRecords {
   /** The offset of the oldest record in the source log, from which the queue reads its jobs. */
   readonly logStartOffset: number;
-  /** Returns the records that were read ahead: from the queue's `next` offset up to `readTo`. */
+  /**
+   * Returns the records that were read ahead: from the queue's `next` offset up to `readTo`. They
+   * may lack all that is not needed to open them.
+   */
   ahead(): Iterator<LogRecord, undefined>;
   readonly readTo: number;
   /** The offsets of the unfinished jobs whose records turned out to be removed by compaction. */
@@ -60,17 +63,13 @@ export interface KnownRecords {
  */
 export class JobRecords implements KnownRecords {
   logStartOffset = 0;
-  readTo: number;
   readonly compacted = new Set<number>();
   readonly #queue: Queue;
   readonly #reader: SourceReader;
   readonly #scheduler: Scheduler;
   readonly #life = new Scope();
-  readonly #ahead: KeptRecords;
-  readonly #open: KeptRecords;
-  /** The records that were sent since `#sentSinceMs`. They spare a quick retry its read. */
-  #sent: KeptRecords;
-  #sentSinceMs = Number.NEGATIVE_INFINITY;
+  readonly #budget: RecordBudget;
+  readonly #cache: JobCache;
   readonly #aheadLoop: ReadLoop;
   readonly #openLoop: ReadLoop;
   /** The offset of the last read that failed. */
@@ -79,12 +78,17 @@ export class JobRecords implements KnownRecords {
   #lastReadAt = Number.NEGATIVE_INFINITY;
   /** The offset of the open job whose record is being read, or could not be read. */
   #stuckAt = Number.NEGATIVE_INFINITY;
+  /** The turn of a read that has filled the cache. It lasts until the records could be sent. */
+  #turn: Disposable | undefined;
 
-  constructor(queue: Queue, reader: SourceReader, maxBytes: number, deps: ReadLoopDependencies) {
-    this.#ahead = new KeptRecords(maxBytes);
-    this.#open = new KeptRecords(maxBytes);
-    this.#sent = new KeptRecords(maxBytes / 2);
-    this.readTo = queue.next;
+  constructor(
+    queue: Queue,
+    reader: SourceReader,
+    budget: RecordBudget,
+    deps: ReadLoopDependencies,
+  ) {
+    this.#budget = budget;
+    this.#cache = new JobCache(queue, budget);
     this.#queue = queue;
     this.#reader = reader;
     this.#scheduler = deps.scheduler;
@@ -92,8 +96,12 @@ export class JobRecords implements KnownRecords {
     this.#openLoop = new ReadLoop(deps, this.#life.signal);
   }
 
+  get readTo(): number {
+    return this.#cache.readTo;
+  }
+
   ahead(): Iterator<LogRecord, undefined> {
-    return this.#ahead.records();
+    return this.#cache.ahead();
   }
 
   isGone(offset: number): boolean {
@@ -106,19 +114,8 @@ export class JobRecords implements KnownRecords {
    * @throws LogError if the log with the jobs is deleted or not open
    */
   follow(): void {
-    const { jobs, next } = this.#queue;
-    this.readTo = Math.max(this.readTo, next);
-
-    for (const offset of this.#ahead.offsets()) {
-      if (offset >= next) break;
-      const record = this.#ahead.take(offset) as KeptRecord;
-      // Keep the records of running jobs. While the cache is less than half full, also keep those
-      // of jobs without a delay.
-      if (jobs.held.has(offset) || (!this.#open.isHalfFull && jobs.get(offset)?.delayMs === 0)) {
-        this.#open.add(record);
-      }
-    }
-
+    const { jobs } = this.#queue;
+    this.#cache.follow();
     for (const offset of this.compacted) if (!jobs.has(offset)) this.compacted.delete(offset);
 
     // This comes last, because it may throw. A record left in the buffer would become a job again.
@@ -135,21 +132,13 @@ export class JobRecords implements KnownRecords {
       this.readTo === this.#queue.next && this.readTo === block.header(0).baseOffset;
     if (!isAwaited || block.bytes.length > OPEN_READ_BYTES) return false;
     if (block.starts.some((_, at) => (block.header(at).flags & ENCRYPTED_FLAG) !== 0)) return false;
-    this.#keepAhead([...iterateFrames(block.bytes)], this.readTo);
+    this.#keepAhead([...iterateFrames(block.bytes)]);
     return this.readTo > this.#queue.next;
   }
 
   /** Returns the record of a job in order to send it. Undefined if it is not cached. */
   take(offset: number, nowMs: number): LogRecord | undefined {
-    if (nowMs - this.#sentSinceMs >= SENT_KEPT_MS) {
-      this.#sent = new KeptRecords(this.#sent.maxBytes);
-      this.#sentSinceMs = nowMs;
-    }
-
-    const record = this.#open.take(offset) ?? this.#sent.take(offset);
-    if (record === undefined) return undefined;
-    if (this.#queue.totals.failedAttempts > 0) this.#sent.add(record);
-    return unpacked(record);
+    return this.#cache.take(offset, nowMs);
   }
 
   /**
@@ -157,11 +146,15 @@ export class JobRecords implements KnownRecords {
    * @param wanted the offsets of the jobs whose records must be sent to workers
    */
   read(wanted: readonly number[], schedule: JobSchedule): void {
-    this.#open.shrink();
-    this.#sent.shrink();
-    // Refill the buffer only when it is less than half full, because many small refills would read
-    // the same batch again and again.
-    if (this.#aheadLoop.isIdle && !this.#ahead.isHalfFull && this.readTo >= this.logStartOffset) {
+    const cache = this.#cache;
+    if (this.#openLoop.isIdle) {
+      cache.releaseDue();
+      this.#turn?.[Symbol.dispose]();
+    }
+    cache.trim();
+    this.#report();
+
+    if (this.#aheadLoop.isIdle && cache.wantsAhead && this.readTo >= this.logStartOffset) {
       this.#aheadLoop.run(this.#readAhead());
     }
 
@@ -174,7 +167,7 @@ export class JobRecords implements KnownRecords {
     // The jobs after an unreadable one come first, so that it cannot hold them back.
     const turnOf = (offset: number): number => Number(offset <= this.#stuckAt);
     missing.sort((one, other) => turnOf(one) - turnOf(other) || one - other);
-    this.#openLoop.run(this.#readOpen(missing, new Set(wanted), schedule.keys));
+    this.#openLoop.run(this.#readOpen(new Set(missing), new Set(wanted), schedule.keys));
   }
 
   /** Repeats the failed read, even after `close`. Rejects if it fails again. */
@@ -189,6 +182,13 @@ export class JobRecords implements KnownRecords {
 
   close(): void {
     this.#life.end(new LogError("CLOSED", "the queue has no worker here"));
+    this.#turn?.[Symbol.dispose]();
+    this.#budget.leave(this.#cache);
+  }
+
+  #report(): void {
+    // A read may end after `close`.
+    if (!this.#life.signal.aborted) this.#budget.report(this.#cache);
   }
 
   async #readAhead(): Promise<void> {
@@ -196,62 +196,74 @@ export class JobRecords implements KnownRecords {
     // `readTo` may change during the wait, because `offer` caches newly appended records, or
     // because the queue skips jobs whose records were deleted.
     if (!(await this.#waitFor(Offset(from))) || this.readTo !== from) return;
+
+    using _ = await this.#budget.takeTurn(this.#life.signal);
     const { end, frames } = await this.#framesFrom(from, AHEAD_READ_BYTES);
-    if (this.readTo === from && this.#keepAhead(frames, from)) this.readTo = end;
+    if (this.readTo === from) this.#keepAhead(frames, end);
   }
 
   /**
-   * Adds the records from offset `from` on to the read-ahead buffer. Returns false if the buffer
-   * fills up.
+   * Adds the records from `readTo` on to the read-ahead buffer, until it is full.
+   * @param end the offset up to which the frames cover the log, if that may be beyond their records
    */
-  #keepAhead(frames: readonly Frame[], from: number): boolean {
-    for (const record of recordsOf(frames, from)) {
-      this.#ahead.add(copyOf(record));
-      this.readTo = record.offset + 1;
-      if (this.#ahead.isFull) return false;
+  #keepAhead(frames: readonly Frame[], end?: number): void {
+    const cache = this.#cache;
+    const hasAll = cache.keepAhead(recordsOf(frames, cache.readTo));
+    if (hasAll && end !== undefined) cache.readTo = end;
+    this.#report();
+  }
+
+  /**
+   * Reads the records of the jobs at the `missing` offsets, in that order, and passes their keys to
+   * `keys`. Caches those records whose offsets are in `wanted`.
+   */
+  async #readOpen(missing: Set<number>, wanted: ReadonlySet<number>, keys: JobKeys): Promise<void> {
+    for (const offset of missing) {
+      this.#stuckAt = offset;
+      await this.#waitFor(Offset(offset));
+
+      this.#turn = await this.#budget.takeTurn(this.#life.signal);
+      try {
+        await this.#readOpenPage(offset, missing, wanted, keys);
+        if (this.#cache.hasEnoughDue) break;
+      } finally {
+        if (!this.#cache.hasEnoughDue) this.#turn[Symbol.dispose]();
+      }
     }
-    return true;
+
+    this.#stuckAt = Number.NEGATIVE_INFINITY;
   }
 
-  /**
-   * Reads the records of the jobs at the `missing` offsets and passes their keys to `keys`. Caches
-   * those records whose offsets are in `wanted`.
-   */
-  async #readOpen(
-    missing: readonly number[],
+  /** Makes one read for `#readOpen`, and removes the offsets that it covers from `missing`. */
+  async #readOpenPage(
+    from: number,
+    missing: Set<number>,
     wanted: ReadonlySet<number>,
     keys: JobKeys,
   ): Promise<void> {
-    const found = new KeptRecords(this.#open.maxBytes);
-    let [start, end] = [0, 0];
-    const isMissing = new Set(missing);
-    const byOffset = new Map<number, KeptRecord>();
+    const [cache, { jobs }] = [this.#cache, this.#queue];
+    const { end, frames } = this.#usefulPart(await this.#framesFrom(from, OPEN_READ_BYTES), from);
 
-    try {
-      for (const offset of missing) {
-        if (found.isFull) break;
-        if (offset < start || offset >= end) {
-          this.#stuckAt = offset;
-          await this.#waitFor(Offset(offset));
-          const read = this.#usefulPart(await this.#framesFrom(offset, OPEN_READ_BYTES), offset);
-          [start, end] = [offset, read.end];
-          byOffset.clear();
-          for (const one of recordsOf(read.frames, offset)) {
-            if (isMissing.has(one.offset)) byOffset.set(one.offset, packed(one));
-            if (wanted.has(offset)) this.#cacheIfWaiting(one, found);
-          }
-        }
+    for (const record of recordsOf(frames, from)) {
+      const { offset } = record;
+      const job = jobs.get(offset);
+      const isMissing = missing.delete(offset);
+      if (isMissing && job !== undefined) keys.note(record);
 
-        const record = byOffset.get(offset);
-        if (record === undefined) this.compacted.add(offset);
-        else if (this.#queue.jobs.has(offset)) keys.note(record);
-        if (record !== undefined && wanted.has(offset)) found.add(copyOf(record));
+      if (isMissing && wanted.has(offset)) {
+        if (offset === from || !cache.hasEnoughDue) cache.keepDue(record);
+      } else if (wanted.has(from) && job !== undefined && stateOf(job) === "waiting") {
+        // Neighbouring jobs often become ready to run at the same time.
+        cache.keepWaiting(record);
       }
-
-      this.#stuckAt = Number.NEGATIVE_INFINITY;
-    } finally {
-      for (const offset of found.offsets()) this.#open.add(found.take(offset) as KeptRecord);
     }
+
+    for (const offset of missing) {
+      if (offset < from || offset >= end) break;
+      missing.delete(offset);
+      this.compacted.add(offset);
+    }
+    this.#report();
   }
 
   /**
@@ -268,18 +280,6 @@ export class JobRecords implements KnownRecords {
       if (single !== undefined) return { frames: [single], end: offset + 1 };
     }
     return page;
-  }
-
-  /**
-   * Caches the record of a waiting job, because neighbouring jobs often become ready to run at the
-   * same time.
-   */
-  #cacheIfWaiting(record: LogRecord, kept: KeptRecords): void {
-    if (kept.isHalfFull) return;
-    const job = this.#queue.jobs.get(record.offset);
-    if (job !== undefined && stateOf(job) === "waiting" && !this.#open.has(record.offset)) {
-      kept.add(copyOf(record));
-    }
   }
 
   async #framesFrom(from: number, maxBytes: number): Promise<Page> {
@@ -335,7 +335,7 @@ export async function readPage(
 ): Promise<Page> {
   for (let passedIndex = 0; ;) {
     const { nextOffset = 0, run } = await reader.read(Offset(from), maxBytes, "local", { signal });
-    const frames = [...iterateFrames(Buffer.concat(run.chunks))];
+    const frames = [...iterateFrames(bytesOfRun(run))];
     const { baseOffset = 0, recordCount = 0 } = frames.at(-1)?.header ?? {};
     const end = Math.max(nextOffset, baseOffset + recordCount);
     if (end > from) return { frames, end };

@@ -16,24 +16,19 @@ const MAX_DECODED_HEADERS = 16;
 export interface KeptRecord extends LogRecord {
   /** All headers, encoded. If this is set, `headers` has only the one that the queue reads. */
   readonly packedHeaders?: Uint8Array;
+  /** Set for a stub, which must not be sent: how much more memory the whole record would take. */
+  readonly omittedBytes?: number;
 }
 
 /** Records by their offsets, in the order in which they were added. */
 export class KeptRecords {
   readonly #records = new Map<number, KeptRecord>();
-  readonly maxBytes: number;
-  #bytes = 0;
+  bytes = 0;
+  #omittedBytes = 0;
 
-  constructor(maxBytes: number) {
-    this.maxBytes = maxBytes;
-  }
-
-  get isFull(): boolean {
-    return this.#bytes >= this.maxBytes;
-  }
-
-  get isHalfFull(): boolean {
-    return this.#bytes >= this.maxBytes / 2;
+  /** The memory that the records would take if none of them were a stub. */
+  get wholeBytes(): number {
+    return this.bytes + this.#omittedBytes;
   }
 
   offsets(): Iterable<number> {
@@ -51,21 +46,29 @@ export class KeptRecords {
   add(record: KeptRecord): void {
     this.take(record.offset);
     this.#records.set(record.offset, record);
-    this.#bytes += memoryOf(record);
+    this.bytes += memoryOf(record);
+    this.#omittedBytes += record.omittedBytes ?? 0;
   }
 
   take(offset: number): KeptRecord | undefined {
     const record = this.#records.get(offset);
     if (record === undefined) return undefined;
     this.#records.delete(offset);
-    this.#bytes -= memoryOf(record);
+    this.bytes -= memoryOf(record);
+    this.#omittedBytes -= record.omittedBytes ?? 0;
     return record;
   }
 
-  /** Forgets the oldest records until the rest is within the limit. */
-  shrink(): void {
+  takeAll(): KeptRecord[] {
+    const all = [...this.#records.values()];
+    this.shrink(0);
+    return all;
+  }
+
+  /** Forgets the oldest records until the rest takes less than `maxBytes`, or none is left. */
+  shrink(maxBytes: number): void {
     for (const offset of this.#records.keys()) {
-      if (!this.isFull) return;
+      if (this.bytes < maxBytes) return;
       this.take(offset);
     }
   }
@@ -75,16 +78,28 @@ export function bytesOf({ headers, key, value }: LogRecord): number {
   return RECORD_OVERHEAD_BYTES + recordSize({ headers, key, value });
 }
 
-function memoryOf(record: KeptRecord): number {
+export function memoryOf(record: KeptRecord): number {
   return bytesOf(record) + headerMemoryOf(record) + (record.packedHeaders?.length ?? 0);
 }
 
 export function packed(record: KeptRecord): KeptRecord {
   const { headers } = record;
   if (headers.length <= MAX_DECODED_HEADERS) return record;
-  const runAt = headers.findLast(({ name }) => name === RUN_AT_HEADER);
   const packedHeaders = encodeRecordBatch([{ key: undefined, value: undefined, headers }]);
-  return { ...record, headers: runAt === undefined ? [] : [runAt], packedHeaders };
+  return { ...record, headers: queueHeadersOf(record), packedHeaders };
+}
+
+/** Returns only what a queue needs to open and deal a job. */
+export function stubOf(kept: KeptRecord, needsKey: boolean): KeptRecord {
+  const { omittedBytes = 0, packedHeaders: _, ...record } = kept;
+  const key = needsKey ? record.key : undefined;
+  const stub = { ...record, key, value: undefined, headers: queueHeadersOf(record) };
+  return { ...stub, omittedBytes: omittedBytes + memoryOf(kept) - memoryOf(stub) };
+}
+
+function queueHeadersOf({ headers }: LogRecord): LogRecord["headers"] {
+  const runAt = headers.findLast(({ name }) => name === RUN_AT_HEADER);
+  return runAt === undefined ? [] : [runAt];
 }
 
 export function unpacked(kept: KeptRecord): LogRecord {

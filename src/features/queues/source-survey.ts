@@ -115,9 +115,10 @@ export class SourceSurveys {
   }
 
   async #read(reader: ReadApi, from: number, to: number): Promise<RangeSummary> {
-    const page = await this.#lookups.turns.run(() =>
-      readPage(reader, from, RANGE_BYTES, this.#signal),
-    );
+    const page = await this.#lookups.turns.run(async () => {
+      using _ = await this.#context.budgets.jobRecords.takeTurn(this.#signal);
+      return await readPage(reader, from, RANGE_BYTES, this.#signal);
+    });
     const end = Math.min(page.end, to);
 
     let dueMs = Number.POSITIVE_INFINITY;

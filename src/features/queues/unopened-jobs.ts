@@ -11,6 +11,7 @@ import type { JobKeys } from "./job-keys.ts";
 import { runAtIn } from "./job-opener.ts";
 import { readPage, recordsOf } from "./job-records.ts";
 import type { QueueCommand } from "./queues-api.ts";
+import type { RecordBudget } from "./record-budget.ts";
 
 const READ_BYTES = 256 << 10;
 
@@ -26,6 +27,7 @@ export interface OpeningDependencies {
   /** The plain name of the queue. */
   readonly name: string;
   readonly signal: AbortSignal;
+  readonly budget: RecordBudget;
   /** Returns how many more jobs the queue may open. */
   room(): number;
   /** Plans an entry once all earlier ones are applied, and resolves when it is applied too. */
@@ -51,6 +53,7 @@ export async function openJobsOf(command: QueueCommand, deps: OpeningDependencie
 
   const end = meansAll ? highWatermark : namedEnd;
   while (queue.next < end && deps.room() > 0) {
+    using _ = await deps.budget.takeTurn(signal);
     const page = await readPage(reader, queue.next, READ_BYTES, signal);
     await deps.append((turn) =>
       // The workers may have taken some of these records during the read.

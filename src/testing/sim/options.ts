@@ -186,6 +186,8 @@ export function drawLimits(random: Random): DrawnLimits {
     outcomeBytes: oneOf(256, 1024, 8192),
     roundBytes: oneOf(512, 2048, 16_384),
     jobRecordBytes: oneOf(2048, 8192, 65_536),
+    // A queue that is alone reaches this only with the larger values above.
+    queueRecordBytes: 16_384,
     // This limit is not drawn at random. A small value would have no effect, because a node always
     // allows each queue 1024 unfinished jobs, whatever the limit is.
     openJobs: 1_000_000,

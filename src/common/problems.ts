@@ -60,6 +60,12 @@ export const PROBLEM_KINDS = {
       "give that follower a faster link or disk, or the room that it lacks, or append less: " +
       "until it has caught up, it cannot stand in for another node",
   },
+  heldLogFull: {
+    severity: "critical",
+    fix:
+      "remove that cause, or free space: until then the log refuses records, so that the other " +
+      "logs keep their room (`balsa segments retention` says who holds each segment)",
+  },
   keyAwaited: { severity: "warning", fix: "start every member with the same encryption keys" },
   keyIndex: {
     severity: "warning",

@@ -8,6 +8,7 @@ import { LogEncryption } from "../features/encryption/log-encryption.ts";
 import { NamedPositions } from "../features/groups/positions.ts";
 import { addGroupGauges, groupStatistics } from "../features/groups/group-gauges.ts";
 import type { SourceRanges } from "../features/holds/consumers.ts";
+import { HeldRoom } from "../features/holds/held-room.ts";
 import { Holds } from "../features/holds/holds.ts";
 import { SourceLogs } from "../features/holds/source-logs.ts";
 import type { StoredConsumers } from "../features/holds/stored-consumers.ts";
@@ -96,6 +97,7 @@ export class FullReplica extends Replica implements ReplicaApi {
       this.keyRouting.verifier,
       this.sources,
       holds,
+      new HeldRoom(context),
       state,
       new DeletionInterval(context),
       compaction,

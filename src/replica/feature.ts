@@ -54,7 +54,7 @@ export interface Feature {
   /** True if this node should keep leading although it is short of CPU time. */
   readonly keepsLeader?: boolean;
 
-  // Decisions. A replica uses only the first `cipher` and the first `keys` in its list.
+  // Decisions. A replica uses only the first `lackOfRoom`, `cipher` and `keys` in its list.
 
   /**
    * @param decides false if the leader will check them too, whose state may be newer
@@ -66,6 +66,11 @@ export interface Feature {
    * leader asks in the order of the log, and has applied all entries of earlier leaders by then.
    */
   checkAppend?(batch: CheckedBatch): LogError | undefined;
+  /**
+   * Returns an error while this leader must store no records, to leave the disk to other logs.
+   * @param rights those of the caller who gets the error, which decide what it may name
+   */
+  lackOfRoom?(rights?: readonly string[]): LogError | undefined;
   readonly retention?: RetentionPolicy;
   readonly cleaner?: Cleaner;
   readonly cipher?: Cipher;
@@ -80,6 +85,7 @@ export class Features {
   cipher: Cipher | undefined;
   keys: KeyLookup = NO_KEYS;
   #appendCheckers: readonly Feature[] = [];
+  #roomChecker: Feature | undefined;
 
   /** Must be called before the replica starts. */
   use(features: readonly Feature[]): void {
@@ -89,6 +95,11 @@ export class Features {
     this.cipher = features.find(({ cipher }) => cipher)?.cipher;
     this.keys = features.find(({ keys }) => keys)?.keys ?? NO_KEYS;
     this.#appendCheckers = features.filter((feature) => feature.checkAppend !== undefined);
+    this.#roomChecker = features.find((feature) => feature.lackOfRoom !== undefined);
+  }
+
+  lackOfRoom(rights?: readonly string[]): LogError | undefined {
+    return this.#roomChecker?.lackOfRoom?.(rights);
   }
 
   checkAppend(batch: CheckedBatch): LogError | undefined {

@@ -49,7 +49,7 @@ const NO_OUTCOMES: ReadonlySet<ReportedOutcome> = new Set();
 
 /** The parts of the replica that a dispatcher uses. */
 export interface JobDispatcherDependencies {
-  readonly proposals: Pick<ProposalQueue, "propose">;
+  readonly proposals: Pick<ProposalQueue, "lackOfRoom" | "propose">;
   /** Reports that this node cannot read the log with the jobs. `retry` repeats the failed read. */
   stalled(reason: LogError, retry: () => Promise<void>): void;
 }
@@ -94,7 +94,7 @@ export class JobDispatcher {
     this.#texts = new QueueTexts(context, queue.definition.hash);
     this.#name = this.#texts.show(queue.definition.name);
     this.#schedule = new JobSchedule(queue, new JobKeys(queue, this.#texts, context.random));
-    this.space = new SpaceWait(context);
+    this.space = new SpaceWait(context, () => deps.proposals.lackOfRoom());
     this.pool = new WorkerPool(context, queue, this.#name, () => this.#wake());
     this.#wake();
   }

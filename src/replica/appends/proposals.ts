@@ -204,6 +204,13 @@ export class ProposalQueue {
   /** Gives a group to the core. `Effects` then calls `Stamper.stamp`, `rejected`, or both. */
   #propose(group: readonly ProposedEntry[]): void {
     if (this.#context.leader.lostEntry !== undefined) return this.rejected(group, 0, "notLeader");
+
+    const hasRecords = group.some(({ recordCount }) => recordCount > 0);
+    const lack = hasRecords ? this.lackOfRoom() : undefined;
+    if (lack !== undefined) {
+      return this.#refuseFrom(group, 0, lack, ({ rights }) => this.#features.lackOfRoom(rights));
+    }
+
     try {
       for (const entry of group) checkReadable(entry);
     } catch (thrown) {
@@ -234,10 +241,16 @@ export class ProposalQueue {
     this.#refuseFrom(group, from, error);
   }
 
-  #refuseFrom(group: readonly ProposedEntry[], from: number, error: LogError): void {
+  /** @param errorFor returns an error that tells the caller of one append more than `error` does */
+  #refuseFrom(
+    group: readonly ProposedEntry[],
+    from: number,
+    error: LogError,
+    errorFor?: (append: ProposedEntry) => LogError | undefined,
+  ): void {
     this.#refusedSuffixes.set(group, { from, error });
     this.#context.progress.failed(group.length - from, error);
-    for (const append of group.slice(from)) this.#refuseForNow(append, error);
+    for (const append of group.slice(from)) this.#refuseForNow(append, errorFor?.(append) ?? error);
   }
 
   /** Refuses an append that its producer may send again. */
@@ -310,6 +323,11 @@ export class ProposalQueue {
   /** Whether this node leads and accepts appends. */
   get open(): boolean {
     return this.#open;
+  }
+
+  /** Returns the error with which a feature refuses all records, to leave room to other logs. */
+  lackOfRoom(): LogError | undefined {
+    return this.#features.lackOfRoom();
   }
 
   /** Whether new appends wait, because the leadership is being transferred. */

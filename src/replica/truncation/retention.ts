@@ -330,24 +330,31 @@ function heldBack(
  * `local.retention` keeps no copy. Returns 0 if there is no such entry.
  */
 function localEnd(input: RetentionInput): number {
-  const { nowMs, remote, segments, settings } = input;
-  const { localRetentionBytes, localRetentionMs, remoteStorageEnable } = settings;
-  if (!remoteStorageEnable) return 0;
+  const { remote, settings } = input;
+  if (!settings.remoteStorageEnable) return 0;
 
   const uploadedTo = remote.at(-1)?.lastIndex ?? 0;
+  const going = beyondLocalLimits(input).filter(({ lastIndex }) => lastIndex <= uploadedTo);
+  return going[heldBack(input, going).goes - 1]?.lastIndex ?? 0;
+}
+
+/** Returns the oldest segments of which `local.retention` keeps no copy. */
+export function beyondLocalLimits(input: RetentionInput): readonly SegmentStatus[] {
+  const { nowMs, segments, settings } = input;
+  const { localRetentionBytes, localRetentionMs } = settings;
   const overLimit =
     localRetentionBytes === undefined ? 0 : countOverLimit(segments, localRetentionBytes);
 
-  const going: SegmentStatus[] = [];
+  const beyond: SegmentStatus[] = [];
   for (const segment of segments) {
-    if (!isSealed(input, segment) || segment.lastIndex > uploadedTo) break;
-    const enough = going.length < overLimit;
+    if (!isSealed(input, segment)) break;
+    const enough = beyond.length < overLimit;
     const aged = localRetentionMs !== undefined && nowMs !== undefined;
     if (!enough && !(aged && newestMs(input, segment) + localRetentionMs <= nowMs)) break;
-    going.push(segment);
+    beyond.push(segment);
   }
 
-  return going[heldBack(input, going).goes - 1]?.lastIndex ?? 0;
+  return beyond;
 }
 
 /**

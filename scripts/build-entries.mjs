@@ -59,12 +59,24 @@ const TOGETHER = {
   ].map(compiled),
 };
 
+/**
+ * protobufjs needs `TextDecoder` while it loads, which jsdom lacks. Jest runs CommonJS before any
+ * ES module, so `missing-globals.js` would come too late.
+ */
+const PROTOBUF_LOADER = `globalThis.TextDecoder ??= require("node:util").TextDecoder;
+module.exports = require("protobufjs/light.js");
+`;
+
 /** @type {import("esbuild").Plugin} */
 const fewChunks = {
   name: "few chunks",
   setup(bundler) {
     bundler.onResolve({ filter: /\/missing-globals\.js$/ }, () => ({
       path: "./missing-globals.js",
+      external: true,
+    }));
+    bundler.onResolve({ filter: /^protobufjs\/light\.js$/ }, () => ({
+      path: "./protobuf.cjs",
       external: true,
     }));
     bundler.onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) => {
@@ -99,6 +111,7 @@ const results = await Promise.all([
   }),
 ]);
 await keepOnly(folder, results);
+await writeFile(join(folder, "protobuf.cjs"), PROTOBUF_LOADER);
 
 const everything = Object.entries({ ...ENTRIES, ...ALONE, ...UNBUNDLED });
 const names = new Map(everything.map(([name, module]) => [compiled(module), name]));

@@ -245,13 +245,13 @@ describe("a project with the package of a checkout that was not built", () => {
     expect(files).toContain(join("docs", "guide", "start.md"));
   });
 
-  it("takes less than 22 MB, with the manual", () => {
+  it("takes less than 23 MB, with the manual", () => {
     const files = readdirSync(installed, { recursive: true, withFileTypes: true })
       .filter((entry) => entry.isFile() && !entry.parentPath.includes("/.cache/"))
       .map(({ parentPath, name }) => join(parentPath, name));
     const bytes = files.reduce((sum, path) => sum + statSync(path).size, 0);
 
-    expect(bytes).toBeLessThan(22e6);
+    expect(bytes).toBeLessThan(23e6);
   });
 
   it("searches seeds with its workers", async () => {

@@ -8,6 +8,7 @@ import {
   sequenceOf,
 } from "../common/log-id.ts";
 import { isCount, isPlainObject, isText, type JsonFields } from "../common/json-fields.ts";
+import { coversLog } from "../common/partition-name.ts";
 import {
   isStoredLogName,
   type StoredName,
@@ -151,7 +152,10 @@ export function applyCatalogue(catalogue: Catalogue, control: CatalogueControl):
 
   const first = findLog(logs, control.id);
   if (first === undefined) return catalogue;
-  const deleted = control.control === "deleteTopic" ? logsOfTopic(logs, first.name) : [first];
+  // Only the id of partition 0 stands for its topic. No release may apply an entry differently.
+  const scope = storedName(first.name);
+  const covered = logsOfTopic(logs, first.name).filter(({ name }) => coversLog(scope, name));
+  const deleted = control.control === "deleteTopic" ? covered : [first];
   const ids = new Set(deleted.map(({ id }) => id));
 
   const { erase, nameHash } = control;

@@ -92,10 +92,17 @@ describe("The process of a program that calls open()", () => {
     "whose stderr is %s",
     (kind) => {
       const NOTED = '{ settings: { compactionStrategy: "merge" } }';
+      const FAIL_JOB = `async (log) => {
+        await log.producer().append({ value: "job" });
+        const warned = new AbortController();
+        process.once("warning", () => warned.abort());
+        const fail = () => Promise.reject(new Error("bad " + i));
+        await log.queue("q" + i).work(fail, { signal: warned.signal });
+      }`;
 
       it.each([
         ["the node", `await (await open(root + "/" + i, ${NOTED})).close();`],
-        ["the client", `await using(root, (log) => log.offsets({ ["wrong" + i]: 1 }));`],
+        ["the client", `await using(root, ${FAIL_JOB});`],
         ["a node in a worker, if it handles the error", `await inWorker(root + "/" + i);`],
       ])("outlives the warnings of %s", async (_, warn) => {
         const stderr = kind === "a full disk" ? openSync("/dev/full", "w") : "pipe";

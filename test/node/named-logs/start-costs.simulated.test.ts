@@ -131,7 +131,7 @@ describe("logs that are created at the same time", () => {
     expect(await cluster.result(Promise.all(answers))).toEqual([
       "a",
       "LOG_EXISTS",
-      "b",
+      "b@0",
       "INVALID_ARGUMENT",
       "d",
       "LOG_EXISTS",

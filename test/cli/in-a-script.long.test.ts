@@ -1,20 +1,19 @@
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { connectError } from "../../src/cli/connection/reachability.ts";
 import { TemporaryCluster } from "./temporary-cluster.ts";
 
-/** Lets a node open the port only a second after the supervisor has learned that it leads. */
+/** Lets a node open the port late, and keeps what it has printed until then. */
 const latePort = (port: number | undefined): string => `
 const { prototype } = require("node:net").Server;
 const { listen } = prototype;
 if (process.argv.includes("start"))
   prototype.listen = function (...args) {
     if (args[0]?.port !== ${port}) return listen.apply(this, args);
-    const timer = setInterval(() => {
-      if (!require("node:fs").readFileSync("data/supervisor.log").includes("leads term")) return;
-      clearInterval(timer);
-      setTimeout(() => listen.apply(this, args), 1000);
-    }, 50);
+    setTimeout(() => {
+      require("node:fs").copyFileSync("data/supervisor.log", "early.log");
+      listen.apply(this, args);
+    }, 2000);
     return this;
   };`;
 
@@ -26,6 +25,7 @@ describe("a command in a script", () => {
     const env = { NODE_OPTIONS: `--require "${cluster.path("late.cjs")}"` };
     expect((await cluster.balsa(["cluster", "up", "--detach"], { env })).code).toBe(0);
     expect(await connectError(`127.0.0.1:${port}`)).toBeUndefined();
+    expect(readFileSync(cluster.path("early.log"), "utf8")).not.toContain("leads term");
   });
 
   it("ends a lesson whose reader has gone, because nobody sees its steps", async () => {

@@ -18,8 +18,8 @@ const HANDLES: Record<string, (client: Client) => object> = {
 const NO_WRITES = `constructor close flush drain sinceCongested get entry entries watch ready
   batches work workBatches status settings members names segments snapshots queues describeQueue
   list describe differsFromLastBatch parts learnSegmentRoom`;
-/** Only the library calls this method, and never on a test's client. */
-const INTERNAL = "appendEach";
+/** Only the library calls these methods, and never on a test's client. */
+const INTERNAL = new Set(["appendEach", "arrays", "beginImport"]);
 
 /** Returns the members of an object, with those of its classes. */
 function membersOf(object: object): PropertyDescriptorMap {
@@ -34,7 +34,7 @@ function writesOf(handle: object): readonly string[] {
       ([name, { value }]) => typeof value === "function" && !NO_WRITES.split(/\s+/).includes(name),
     )
     .map(([name]) => name)
-    .filter((name) => name !== INTERNAL);
+    .filter((name) => !INTERNAL.has(name));
 }
 
 describe("A writing call of the client", () => {

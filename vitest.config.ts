@@ -44,10 +44,14 @@ const limits = (minutes: number) => ({
 /** Loading the source again for each file would take more time than the short tests. */
 const SHORT: ProjectConfig = { exclude: [ANY_SUFFIX], isolate: false, ...limits(5) };
 
+/** `.ci/run` leaves these files to `.ci/release`. */
+const LEFT_OUT = process.env["FIRST_TIER"] === "1" ? filesWithTag("release-only") : [];
+
 const project = (name: string, include: readonly string[], options: ProjectConfig = {}) => ({
   test: {
     name,
     include: [...include],
+    exclude: LEFT_OUT,
     execArgv: [...FLAGS],
     tags: [...TAGS],
     setupFiles: ["test/setup.ts"],

@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { hasTag, takesSeed, testFiles } from "../../test/support/test-files.ts";
+import { filesWithTag, hasTag, takesSeed, testFiles } from "../../test/support/test-files.ts";
 import type { Job } from "./job.ts";
 import type { Plan } from "./schedule.ts";
 
@@ -27,6 +27,9 @@ export function planFor(seed: number): Plan {
 
   return {
     tools: [
+      // These run here in the size of the first tier, so that they always fit.
+      { name: "release-only", command: `npx vitest run ${filesWithTag("release-only").join(" ")}` },
+      job("macos", "LIKE_MACOS=1 npx vitest run --project macos"),
       job("pairs", `npm run tool -- pairs --seed ${seed}`),
       job("search", "npm run tool -- search"),
       job("planted", "npm run tool -- mutants --sample 12 --jobs 2"),

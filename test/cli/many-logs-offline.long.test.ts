@@ -1,3 +1,4 @@
+// @module-tag release-only
 import {
   appendFileSync,
   existsSync,

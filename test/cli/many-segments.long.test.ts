@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { findSources } from "../../src/cli/backup-sources.ts";
 import type { ClusterArguments } from "../../src/cli/connection/cluster-client.ts";

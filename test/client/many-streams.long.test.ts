@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { describe, expect, it } from "vitest";
 import { connect } from "../../src/index.ts";
 import { startFakeCluster } from "../support/fake-cluster.ts";

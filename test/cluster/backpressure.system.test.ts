@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { type ClientHttp2Session, connect as connectHttp2 } from "node:http2";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type IncomingMessage, request as httpRequest } from "node:http";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePorts } from "../../src/testing/chaos/free-ports.ts";
 import { ClusterConnection } from "../../src/cli/connection/cluster-connection.ts";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { describe, expect, it } from "vitest";
 import { FailpointCounter } from "../../src/common/failpoints.ts";
 import { OperatedCluster, valuesOf } from "../support/operated-cluster.ts";

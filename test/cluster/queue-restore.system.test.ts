@@ -74,7 +74,9 @@ describe("The backup of a queue", () => {
 
   it("is shown by dump with the meaning of each entry", async () => {
     const { stdout } = await balsa(["dump", join(directory, "n1"), "--log", "bills"]);
-    expect(stdout.toString()).toMatch(/createQueue\n(.* endHold\n)?.* deal, queue 1: 1 opened, 1 given, next 1\n/);
+    expect(stdout.toString()).toMatch(
+      /createQueue\n(.* endHold\n)?.* deal, queue 1: 1 opened, 1 given, next 1\n/,
+    );
     expect(stdout.toString()).toContain(" results, queue 1: job 0, attempt 1\n");
   });
 

@@ -48,17 +48,9 @@ const WITH_ONE_NODE = RELEASES.filter(({ clusterVersion, commit }, at) =>
     ? commit === LAST_RELEASE.commit
     : clusterVersion !== RELEASES[at - 1]?.clusterVersion,
 ).map(({ commit }) => commit);
-const WITH_THREE_NODES = ["da35ebd", "58ebfe4e", "727ea1a4", "1204edf9", "5223b25c"];
+const WITH_THREE_NODES = ["da35ebd", LAST_RELEASE.commit];
 /** The first tier restores a backup of each format, and one of the last release. */
-const WITH_BACKUPS = [
-  "58ebfe4e",
-  "daa994e0",
-  "727ea1a4",
-  "1a9a60fe",
-  "1204edf9",
-  "5223b25c",
-  LAST_RELEASE.commit,
-];
+const WITH_BACKUPS = ["58ebfe4e", "daa994e0", "727ea1a4", LAST_RELEASE.commit];
 
 const OPENED = CLUSTERS.filter(({ cluster, commit }) =>
   byTier((cluster.size === 1 ? WITH_ONE_NODE : WITH_THREE_NODES).includes(commit), true),

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { execFile } from "node:child_process";
 import { cp, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { ALL_MUTANTS, findMutant } from "../../scripts/mutants/all-mutants.ts";

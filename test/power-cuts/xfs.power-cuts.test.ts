@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { expect, it } from "vitest";
 import { byTier } from "../support/seed.ts";
 import { cutPower } from "./cuts.ts";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { describe, expect, it } from "vitest";
 import { LOOPS } from "../../scripts/soak/loops.ts";
 import { type Loop, soak } from "../../scripts/soak/measure.ts";

@@ -19,16 +19,19 @@ function hasEnded(pid: string): boolean {
 }
 
 describe("the first tier", () => {
-  it("runs each test file in exactly one project, except those that need cgroups", () => {
+  it("runs each test file in exactly one project, except those of the second tier", () => {
     // The README's `npm test` runs the short tests.
     const commands = `${JSON.parse(read("package.json")).scripts.test}\n${read(".ci/run")}`;
     const projects = [...commands.matchAll(/--project (\S+)/g)].map(([, name]) => name);
     const words = ["node_modules/vitest/vitest.mjs", "list", "--filesOnly", "--json"];
-    const listed = execFileSync(process.execPath, words, { cwd: ROOT, encoding: "utf8" });
-    const run = JSON.parse(listed)
+    const env = { ...process.env, FIRST_TIER: "1" };
+    const listed = execFileSync(process.execPath, words, { cwd: ROOT, encoding: "utf8", env });
+    const run: string[] = JSON.parse(listed)
       .filter(({ projectName }) => projects.includes(projectName))
       .map(({ file }) => relative(ROOT, file));
-    expect(run.toSorted()).toEqual(testFiles().filter((path) => !path.includes(".memory.")));
+    expect([...run, ...filesWithTag("release-only")].toSorted()).toEqual(
+      testFiles().filter((path) => !path.includes(".memory.")),
+    );
   });
 });
 
@@ -50,6 +53,14 @@ describe("the plan of the second tier", () => {
     const tagged = filesWithTag("release");
     expect(namesOf(plan.checkFiles).toSorted()).toEqual(tagged);
     expect(tagged).toContain("test/compatibility/data.system.test.ts");
+  });
+
+  it("always runs what the first tier leaves out", () => {
+    const words = plan.tools.flatMap(({ command }) => command.split(" "));
+    const leftOut = filesWithTag("release-only");
+
+    expect(leftOut).toContain("test/labs/labs.graded.test.ts");
+    expect(words).toEqual(expect.arrayContaining([...leftOut, "LIKE_MACOS=1", "macos"]));
   });
 
   it("orders the files by its seed", () => {

@@ -10,6 +10,10 @@ export const TAGS = [
   { name: "macos", description: "It tests what differs on macOS: locks, processes, open files." },
   { name: "longest", description: "It takes minutes, so it begins before the other files." },
   { name: "release", description: "Some of its checks exist only in the second tier." },
+  {
+    name: "release-only",
+    description: "It is costly and rarely breaks, so .ci/run leaves it out.",
+  },
 ] as const;
 
 type Tag = (typeof TAGS)[number]["name"];

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import assert from "node:assert/strict";
 import { pbkdf2, randomBytes } from "node:crypto";
 import { EventEmitter, once } from "node:events";

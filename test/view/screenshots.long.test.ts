@@ -1,5 +1,6 @@
 // This file sets up each screenshot of the manual, and checks what the manual says about it.
 // `npm run tool -- screenshots` also saves them. All runs are simulated, so they repeat exactly.
+// @module-tag release-only
 import { spawn } from "node:child_process";
 import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 import { COURSE } from "../../src/view/lessons/course.ts";
 import {

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { readdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { translate } from "../../../src/labs/compile.ts";

@@ -1,4 +1,5 @@
 // @module-tag longest
+// @module-tag release-only
 import { spawn, spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";

@@ -1,3 +1,4 @@
+// @module-tag release-only
 import { join } from "node:path";
 import { afterEach, describe, expect, it } from "vitest";
 import { balsa } from "../../cli/run-balsa.ts";

@@ -176,6 +176,7 @@ export class FakeNode implements NodeApi, LogApi {
       } as unknown as ReplicaApi["queues"],
       reader: this,
       keys: { ...this.keys, history: undefined, list: this.keys },
+      keyRouting: { isAny: false, isExtending: false },
       settings: this.maintenance.settings,
       maintenance: this.maintenance,
       members: this.members,

@@ -317,7 +317,7 @@ export const LOG_LIFE_BUGS: readonly Mutant[] = [
       {
         file: "replica/appends/stamped-keys.ts",
         find: "if (stamped !== undefined) return this.#index.unlessTrimmed(stamped);",
-        replace: "if (stamped !== undefined) return this.#index.newest(key);",
+        replace: "if (stamped !== undefined) return this.#index.newestNow(key);",
       },
     ],
     simulation: { fixed: COMPACTED },

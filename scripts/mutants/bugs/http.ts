@@ -14,6 +14,6 @@ export const HTTP_BUGS: readonly Mutant[] = [
         replace: "if (request.socket.destroyed) return;",
       },
     ],
-    test: "test/service/http/persistence.test.ts",
+    test: "test/service/http/persistence.long.test.ts",
   },
 ];
